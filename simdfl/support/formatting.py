@@ -43,7 +43,7 @@ def format_duration(seconds: float, digits: int = 3) -> str:
     return f"{number(rounded)} {unit}"
 
 
-def listed(items: Iterable[object], most: int | None = None) -> str:
+def listed(items: Iterable[object], most: int | None = None, last: str = "and") -> str:
     """Return items as a list in words; those beyond the first `most` are only counted.
 
     >>> listed([]), listed([1]), listed([1, 2, 3], most=3), listed(range(9), most=2)
@@ -52,4 +52,4 @@ def listed(items: Iterable[object], most: int | None = None) -> str:
     names = [str(item) for item in items]
     if most is not None and len(names) > most:
         names[most:] = [f"{len(names) - most} more"]
-    return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+    return f" {last} ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))

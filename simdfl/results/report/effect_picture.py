@@ -8,6 +8,7 @@ import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
+from matplotlib.lines import Line2D
 from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 
 from simdfl.results.metrics.key_labels import key_measure
@@ -82,12 +83,13 @@ def _draw(seeds: pd.DataFrame, column: str, layout: Layout, is_narrow: bool) -> 
         width = 2.8 + PANEL_INCHES * columns
     figure = Figure(figsize=(width, 0.4 + rows * height), layout="constrained")
     grid = figure.subplots(rows, columns, sharex=not is_narrow, sharey=True, squeeze=False)
+    handles = {}
     for axes, (title, own) in zip(grid.flat, panels):
         for line, dots in own.groupby("line", sort=False):
             index = lines.index(line)
             shift = 0.0 if layout.across.is_quantity else DODGE * ((index + 0.5) / len(lines) - 0.5)
             shifted = dots.assign(place=dots["place"] + shift)
-            _draw_line(axes, shifted, index, layout.across.is_quantity, is_turned)
+            handles[str(line)] = _draw_line(axes, shifted, index, layout.across.is_quantity, is_turned)
         axes.set_title(wrapped(str(title), int(width / columns / CHARACTER_INCHES)), fontsize="medium")
         _mark_values(axes, seeds["value"], column, is_turned)
         if layout.across.is_quantity:
@@ -104,7 +106,6 @@ def _draw(seeds: pd.DataFrame, column: str, layout: Layout, is_narrow: bool) -> 
         if not is_narrow:
             axes.label_outer()
     if len(lines) > 1:
-        handles = {name: handle for axes in grid.flat for handle, name in zip(*axes.get_legend_handles_labels())}
         per_row = max(1, int(width / CHARACTER_INCHES / (3 + max(map(len, lines)))))
         names = [wrapped(name, int(width / CHARACTER_INCHES) - 6) for name in handles]
         figure.legend(
@@ -113,7 +114,7 @@ def _draw(seeds: pd.DataFrame, column: str, layout: Layout, is_narrow: bool) -> 
     return figure
 
 
-def _draw_line(axes: Axes, dots: pd.DataFrame, index: int, is_joined: bool, is_turned: bool) -> None:
+def _draw_line(axes: Axes, dots: pd.DataFrame, index: int, is_joined: bool, is_turned: bool) -> Line2D:
     means, look = dots.groupby("place")["value"].mean(), line_look(index)
     look["markersize"] = 5.5
     lacking = dots.loc[dots["value"].isna(), "place"].unique()
@@ -121,10 +122,11 @@ def _draw_line(axes: Axes, dots: pd.DataFrame, index: int, is_joined: bool, is_t
     edge = axes.get_yaxis_transform() if is_turned else axes.get_xaxis_transform()
     if not is_joined:
         look["linestyle"] = "none"  # between two names there is nothing
-    axes.plot(*(means.index, means)[order], label=dots["line"].iloc[0], **look)
+    [line] = axes.plot(*(means.index, means)[order], label=dots["line"].iloc[0], **look)
     axes.plot(*(dots["place"], dots["value"])[order], ".", color=look["color"], alpha=0.4, markersize=4)
     crosses = (lacking, np.ones(len(lacking)))[order]
     axes.plot(*crosses, "x", color=look["color"], mew=1.6, transform=edge, clip_on=False, in_layout=False)
+    return line
 
 
 def _mark_values(axes: Axes, values: pd.Series, column: str, is_turned: bool) -> None:

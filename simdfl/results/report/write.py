@@ -39,6 +39,7 @@ from simdfl.results.text.twin_words import twin_definition
 from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.scenario.sweeps.sweep_file import FACTOR
 from simdfl.support.folders import write_whole
+from simdfl.support.formatting import listed
 
 SAID_FIRST = (removal_sentence, dropped_sentence, rollback_sentence, overhead_sentence, attack_sentence)
 """What the answers and the table of costs have said."""
@@ -133,7 +134,7 @@ def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool 
 def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
     """Return the page of a sweep as HTML, every figure embedded."""
     names = [key_measure(key).name for key in tables.keys if key != FACTOR]
-    about = f"Sweep of {len(tables.runs)} runs over {', '.join(names) or 'seeds'}"
+    about = f"Sweep of {len(tables.runs)} runs over {listed(names) or 'seeds'}"
     unused = {picture.name: picture for picture in pictures}
     illustrated = [(answer, unused.pop(answer.column, None)) for answer in sweep_answers(tables)]
     if twin_of(tables.runs) is None and has_values(tables.runs, "step_ratio"):

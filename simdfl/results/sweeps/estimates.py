@@ -51,7 +51,7 @@ def target_of(runs: pd.DataFrame) -> str:
 
 def has_one_seed(runs: pd.DataFrame) -> bool:
     """Return whether no point of these :func:`counted` runs has a second completed seed."""
-    return bool(runs.groupby("point")["completed"].sum().max() == 1)
+    return bool(runs.groupby(["point", "run"])["completed"].sum().max() == 1)
 
 
 def counted(tables: SweepTables) -> pd.DataFrame:

@@ -12,7 +12,8 @@ import pandas as pd
 from simdfl.errors import on_one_line
 from simdfl.results.metrics.key_labels import key_measure
 
-MOST_CHARACTERS = 32
+MOST_CHARACTERS, END_CHARACTERS = 32, 11
+"""A longer name loses its middle, as a condition's label ends in its value."""
 SIZES = ("count", "share", "fraction")
 
 
@@ -94,7 +95,8 @@ def _parsed(text: str) -> Any:
 
 def _short(text: str) -> str:
     text = on_one_line(_describe(_parsed(text)))
-    return text if len(text) <= MOST_CHARACTERS else f"{text[: MOST_CHARACTERS - 1]}…"
+    start, end = text[: MOST_CHARACTERS - END_CHARACTERS - 1], text[-END_CHARACTERS:]
+    return text if len(text) <= MOST_CHARACTERS else f"{start}…{end}"
 
 
 def _describe(value: Any) -> str:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 import numpy as np
 import pandas as pd
 
-from simdfl.results.metrics.measures import MORE_IS_BETTER, SHARES, Measure, measure_of
+from simdfl.results.metrics.measures import MORE_IS_BETTER, SHARES, measure_of
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.design import Design, design_of
@@ -23,7 +23,8 @@ from simdfl.results.sweeps.estimates import (
     unreached_points,
 )
 from simdfl.results.text.sweep_troubles import ignored_keys, removals, trouble_sheet, troubles
-from simdfl.support.formatting import NONE, number
+from simdfl.scenario.sweeps.sweep_file import VARIANTS
+from simdfl.support.formatting import NONE, listed, number
 
 OVERHEAD = "What is the overhead?"
 MOST_COLUMNS = 6
@@ -57,6 +58,7 @@ def answers(tables: SweepTables) -> list[Answer]:
         "How good is the model?": as_shown(runs, ["accuracy", "loss"]),
         "Does the attack succeed?": ["attack_success"],
         "How long does a step take?": ["step_s", *(["update_s"] if has_values(runs, "skipped_steps") else [])],
+        "When is the target reached?": times_without_twin(runs),
         OVERHEAD: [*ratios, "bytes_ratio"],
     }
     answered = [_completion(tables, design)]
@@ -69,6 +71,11 @@ def answers(tables: SweepTables) -> list[Answer]:
         elif question == OVERHEAD and runs["completed"].any():
             answered.append(Answer(question, "Overhead is not measured: no run has a completed twin.", design))
     return answered
+
+
+def times_without_twin(runs: pd.DataFrame) -> list[str]:
+    """Return the columns that tell when the target is reached, unless a ratio to the twin does."""
+    return [] if has_values(runs, "time_to_target_ratio") else ["target_s", "target_steps"]
 
 
 def sentences_of(answered: Sequence[Answer]) -> list[str]:
@@ -87,7 +94,7 @@ def _completion(tables: SweepTables, design: Design) -> Answer:
 def _answer(question: str, design: Design, columns: list[str]) -> Answer:
     """Answer with the first column; the table has the ranges of the others too."""
     column = columns[0]
-    found, measure = effects(design, column), _measure(column)
+    found, name = effects(design, column), measure_of(column).name
     measured = [effect for effect in found if effect.gap >= margin_of(column)]
     of_conditions = [effect for effect in measured if effect.subject is not None]
     of_subjects = [effect for effect in measured if effect.subject is None]
@@ -96,37 +103,44 @@ def _answer(question: str, design: Design, columns: list[str]) -> Answer:
     said = [_gap_sentence(design, column, effect) for effect in told]
     if not said:
         having = design.subjects.labels[design.runs[column].notna()].unique()
-        only = f" for {' and '.join(having)}" if len(having) < len(design.subjects.levels) else ""
-        said.append(f"The {measure.name} is {_span(design.runs, column)} {measure.unit}".rstrip() + f"{only}.")
+        only = f" for {listed(having)}" if len(having) < len(design.subjects.levels) else ""
+        said.append(f"The {name} is {_with_unit(_span(design.runs, column), column)}{only}.")
     if idle := idle_names(found):
-        said.append(f"With {' or '.join(idle)}, the {measure.name} changes by {_small(column)} in every run.")
+        axes = listed(dict.fromkeys(_axis_words(one) for one in found if one.name in idle), last="or")
+        figure = f"{name}, relative to the twin's," if column.endswith("_ratio") else name
+        said.append(f"Changing {axes} moves the {figure} by {_small(column)} in every run.")
     said += _left_out(design.runs, columns)
     return Answer(question, said[0], design, said[1:], None, column, found, _table(design, columns, found))
 
 
-def _measure(column: str) -> Measure:
-    """Return a column's measure, under a name that tells a ratio from its figure."""
-    measure = measure_of(column)
-    return replace(measure, name=f"relative {measure.name}") if column.endswith("_ratio") else measure
+def _with_unit(value: str, column: str) -> str:
+    unit = "times the twin's" if column.endswith("_ratio") else measure_of(column).unit
+    return f"{value} {unit}".rstrip()
+
+
+def _axis_words(effect: Effect) -> str:
+    """Return the name of an effect's axis. One that the user chose is quoted, as it need not fit a sentence."""
+    is_chosen = effect.axis.has_factors or any(key.startswith(f"{VARIANTS}.") for key in effect.axis.keys)
+    return f'"{effect.name}"' if is_chosen else effect.name
 
 
 def _gap_sentence(design: Design, column: str, effect: Effect) -> str:
-    measure = _measure(column)
-    worse, better = (f"{number(measure.factor * mean)} {measure.unit}".rstrip() for mean in effect.means)
-    place = "{} at {}" if effect.axis.is_quantity else "{} ({})"
-    gap = f"{place.format(worse, effect.worse)} against {place.format(better, effect.better)}"
+    measure = measure_of(column)
+    worse, better = (_with_unit(number(measure.factor * mean), column) for mean in effect.means)
+    place = "{} for {}" if effect.subject is None else "{} at {}" if effect.axis.is_quantity else "{} ({})"
+    is_average = any(axis is not effect.axis and not axis.has_factors for axis in design.conditions)
+    fact = f"the {measure.name} {'averages' if is_average else 'is'} {place.format(worse, effect.worse)}"
+    fact += f" against {place.format(better, effect.better)}"
     if design.is_judged_at_base(effect.axis):
-        gap = f"{gap} at the base"
-    if any(axis is not effect.axis and not axis.has_factors for axis in design.conditions):
-        gap = f"on average {gap}"
+        fact = f"at the base, {fact}"
+    verdict = "unclear with one seed" if has_one_seed(design.runs) else effect.verdict
+    if effect.subject is None:
+        return f"{fact[0].upper()}{fact[1:]}; this difference is {verdict}."
     if effect.subject:
-        gap = f"for {effect.subject}, {gap}"
-    if effect.verdict != CLEAR:
-        why = " with one seed" if has_one_seed(design.runs) else ""
-        return f"The effect of {effect.name} on the {measure.name} is unclear{why}: {gap}."
-    if effect.subject is None and design.conditions:
-        return f"The choice of {effect.name} has a clear effect on the {measure.name}: {gap}."
-    return f"The widest clear effect on the {measure.name} is that of {effect.name}: {gap}."
+        fact = f"for {effect.subject}, {fact}"
+    if effect.verdict == CLEAR:
+        return f"Among the conditions, the largest clear effect comes from {_axis_words(effect)}: {fact}."
+    return f"The effect of {_axis_words(effect)} is {verdict}: {fact}."
 
 
 def _left_out(runs: pd.DataFrame, columns: list[str]) -> Iterator[str]:
@@ -137,7 +151,8 @@ def _left_out(runs: pd.DataFrame, columns: list[str]) -> Iterator[str]:
             said += f"; in these, an applied update takes {_span(runs[runs['skipped_steps'] > 0], 'update_s')} s"
         yield f"{said}."
     if count := len(unreached_points(runs, columns[0])):
-        yield f"In {count} of {runs['point'].nunique()} settings, a seed misses the target; they are left out."
+        settings = f"{count} of {runs['point'].nunique()} settings"
+        yield f"The time to target leaves out {settings}, in which a seed misses the target."
     if columns[0] in (*AGAINST_TWINS_TIME, "bytes_ratio") and (count := twin_timed_out(runs).sum()):
         yield f"Ratios of time leave out {count} of {len(runs)} runs, whose twins mostly waited for timeouts."
 
@@ -148,16 +163,17 @@ def _table(design: Design, columns: list[str], found: list[Effect]) -> list[Sequ
     own_runs = {name: runs[design.subjects.labels == name] for name in design.subjects.levels}
     subjects = [name for name, own in own_runs.items() if own[columns].notna().any(axis=None)]
     cells = {(one.name, one.subject): one for one in found if one.subject is not None and one.name not in idle}
-    rows: list[Sequence[Cell]] = [[("heading", name, "") for name in ["", *subjects]]]
-    for name in dict.fromkeys(name for name, _ in cells):
-        gaps = [_cell(cells.get((name, subject)), columns[0]) for subject in subjects]
-        rows.append([("heading", name, ""), *gaps])
-    for column in columns:
-        spans = [("span", _span(own_runs[subject], column), "") for subject in subjects]
-        rows.append([("heading", measure_of(column).heading, ""), *spans])
-    if len(subjects) > MOST_COLUMNS:
-        return list(zip(*rows))
-    return rows if any(subjects) else rows[1:]
+    gaps = {name: [_cell(cells.get((name, subject)), columns[0]) for subject in subjects] for name, _ in cells}
+    spans = {
+        measure_of(column).heading: [("span", _span(own_runs[subject], column), "") for subject in subjects]
+        for column in columns
+    }
+    rows: list[Sequence[Cell]] = []
+    for title, group in (("effect of", gaps), ("range of", spans)):
+        if group:
+            rows.append([("title", title, ""), *(("heading", "" if rows else name, "") for name in subjects)])
+            rows += [[("heading", name, ""), *own] for name, own in group.items()]
+    return list(zip(*rows)) if len(subjects) > MOST_COLUMNS else rows
 
 
 def _cell(effect: Effect | None, column: str) -> Cell:
@@ -169,6 +185,7 @@ def _cell(effect: Effect | None, column: str) -> Cell:
     if effect.gap < margin_of(column):
         return effect.verdict, f"unclear{star}", ""
     signed = f"{'−' if column in MORE_IS_BETTER else '+'}{number(measure_of(column).factor * effect.gap)}"
+    signed += " points" if column in SHARES else ""
     size = signed if is_additive(column) else f"× {number(np.exp(effect.gap))}"
     if effect.verdict != CLEAR:
         return effect.verdict, f"{size}{star}, unclear", ""

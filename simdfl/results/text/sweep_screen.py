@@ -12,15 +12,12 @@ from simdfl.results.sweeps.estimates import counted, has_values
 from simdfl.results.text.first_screen import FEWEST_ROWS, LINES, Screen
 from simdfl.results.text.next_steps import after_sweep, print_next_steps
 from simdfl.results.text.summary import has_room
-from simdfl.results.text.sweep_findings import answers, sentences_of
+from simdfl.results.text.sweep_findings import answers, sentences_of, times_without_twin
 from simdfl.results.text.sweep_sheets import print_study, reasons, sheet_of
 from simdfl.results.text.worst_cases import UNDER, worst_sheets
 
-SHOWN = (
-    *("accuracy", "epsilon", "disclosed_share", "attack_success"),
-    *("time_to_target_ratio", "step_s", "bytes_ratio", "loss"),
-)
-"""The figures of the table; the last ones give way first."""
+QUALITY = ("accuracy", "epsilon", "disclosed_share", "attack_success")
+COSTS = ("time_to_target_ratio", "step_s", "bytes_ratio")
 
 
 def print_sweep(
@@ -33,7 +30,8 @@ def print_sweep(
         return
     runs, answered = counted(tables), answers(tables)
     found = sentences_of(answered)
-    shown = [column for column in SHOWN if has_values(runs, column)]
+    columns = (*QUALITY, *times_without_twin(runs)[:1], *COSTS, "loss")  # the last ones give way first
+    shown = [column for column in columns if has_values(runs, column)]
     sheet = sheet_of(tables, runs, shown)
     for _ in shown[1:]:
         if not has_room(console, sheet):

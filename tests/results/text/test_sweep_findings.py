@@ -11,7 +11,7 @@ from simdfl.results.report.write import render_sweep
 from simdfl.results.study import Study
 from simdfl.results.text.sweep_findings import answers
 from simdfl.results.text.sweep_screen import print_sweep
-from tests.results.made_up_sweeps import sweep_of
+from tests.results.made_up_sweeps import picture_of, sweep_of
 
 LATENCY = ["network.latency_ms"]
 HIGH, LOW = {"accuracy": [0.9, 0.91, 0.92]}, {"accuracy": [0.5, 0.51, 0.52]}
@@ -43,15 +43,21 @@ def test_the_widest_clear_effect_leads_and_an_idle_axis_has_no_row():
     }
     answer = answers(sweep_of(["variants.paint", "chain.block_time_s", *LATENCY], points))[1]
     assert "33.1 s at 30 ms against 4.1 s at 1 ms" in answer.sentence
-    assert [row[0][1] for row in answer.table] == ["latency", "block time", "time of a step, s"]
+    assert [row[0][1] for row in answer.table] == [
+        "effect of",
+        "latency",
+        "block time",
+        "range of",
+        "time of a step, s",
+    ]
     assert "paint" in answer.remarks[0]
 
 
 def test_an_axis_is_idle_only_if_it_is_for_every_protocol():
     points = {("P", 10): HIGH, ("P", 200): HIGH, ("Q", 10): HIGH, ("Q", 200): LOW}
     answer = answers(sweep_of(["protocol.name", *LATENCY], points))[1]
-    assert "for Q, 51 %" in answer.sentence
-    assert [text for _, text, _ in answer.table[1]] == ["latency", "under 1 point", "−40"]
+    assert "for Q, the accuracy is 51 %" in answer.sentence
+    assert [text for _, text, _ in answer.table[1]] == ["latency", "under 1 point", "−40 points"]
     assert not any("latency" in remark for remark in answer.remarks)
 
 
@@ -59,16 +65,44 @@ def test_overhead_is_the_ratio_to_the_twin_and_counts_all_bytes():
     mine = {"step_s": [6.0, 12.0], "gradient_bytes": [900.0] * 2, "assurance_bytes": [50.0] * 2}
     theirs = {"step_s": [2.0, 4.0], "gradient_bytes": [100.0] * 2, "assurance_bytes": [0.0] * 2}
     overhead = answers(sweep_of(LATENCY, {(10,): mine}, {(10,): theirs}))[-1]
-    assert "3 × twin" in overhead.sentence
+    assert "3 times the twin's" in overhead.sentence
     assert [row[1][1] for row in overhead.table[1:]] == ["3", "9.5"]
-    assert "× twin" not in said({(10,): mine})
-    assert "× twin" not in said({(10,): mine}, {(10,): theirs | {"outcome": ["aborted"] * 2}})
+    assert "times the twin" not in said({(10,): mine})
+    assert "times the twin" not in said({(10,): mine}, {(10,): theirs | {"outcome": ["aborted"] * 2}})
 
 
 def test_a_named_twin_is_compared_and_not_pooled():
     text = said({(10,): HIGH, (200,): LOW}, {(10,): HIGH, (200,): HIGH})
-    assert "for main, 51 %" in text
-    assert "71 % (main) against 91 % (plain)" in text
+    assert "for main, the accuracy is 51 %" in text
+    assert "71 % for main against 91 % for plain" in text
+
+
+def test_a_named_twin_is_no_second_seed():
+    points = {(10,): {"accuracy": [0.9]}, (200,): {"accuracy": [0.5]}}
+    assert "one seed" in said(points, twins=points)
+
+
+def test_a_target_without_a_twin_has_its_time_in_the_findings_and_the_terminal():
+    reached = {"target_reached": [1.0] * 3, "target_accuracy": [0.5] * 3, "target_loss": [float("nan")] * 3}
+    points = {(10,): reached | {"target_s": [41.0] * 3}, (200,): reached | {"target_s": [97.0] * 3}}
+    assert "97 s at 200 ms against 41 s at 10 ms" in said(points)
+    screen = io.StringIO()
+    print_sweep(Console(file=screen, width=80), sweep_of(LATENCY, points), Path("s"))
+    assert "97 ± 0" in screen.getvalue()
+    with_twin = {key: own | {"time_to_target_ratio": [2.0] * 3} for key, own in points.items()}
+    assert "97 s" not in said(with_twin)
+
+
+def test_a_long_condition_keeps_its_value():
+    rate = "learning.optimiser.learning_rate"
+    points = {("base", "base"): HIGH, (f"{rate} 0.001", rate): LOW}
+    assert "0.001" in said(points, keys=["condition", "factor"])
+
+
+def test_a_line_whose_name_begins_with_an_underscore_is_in_the_legend():
+    points = {(name, ms): HIGH for name in ("_mine", "theirs") for ms in (10, 200)}
+    [legend] = picture_of(sweep_of(["protocol.name", *LATENCY], points), "accuracy").figure.legends
+    assert [text.get_text() for text in legend.texts] == ["_mine", "theirs"]
 
 
 def test_skipped_updates_stand_beside_the_time_of_a_step():
@@ -121,4 +155,4 @@ def test_page_and_terminal_have_the_findings_in_which_names_are_text():
 def test_a_clear_gap_between_protocols_leads_if_no_condition_has_one():
     noisy = {"accuracy": [0.9, 0.85, 0.92]}
     points = {("P", 10): HIGH, ("P", 200): noisy, ("Q", 10): LOW, ("Q", 200): LOW}
-    assert "51 % (Q) against 90 % (P)" in answers(sweep_of(["protocol.name", *LATENCY], points))[1].sentence
+    assert "51 % for Q against 90 % for P" in answers(sweep_of(["protocol.name", *LATENCY], points))[1].sentence

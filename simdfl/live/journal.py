@@ -134,3 +134,10 @@ class Recording:
     node: str
     blocks: list[tuple[float, Json]] = field(default_factory=list)
     error: Exception | None = None
+
+    @property
+    def last_s(self) -> float:
+        """The time of the last block or entry."""
+        blocks_s = [at_s for at_s, _ in self.blocks]
+        entries_s = [entry.at_s for journal in self.journals for entry in journal.entries]
+        return max(blocks_s + entries_s, default=0.0)

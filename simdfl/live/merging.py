@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.chain.ethereum import TRANSACTIONS
-from simdfl.errors import SimdflError
+from simdfl.errors import ProtocolAborted, SimdflError
 from simdfl.live import journal
 from simdfl.live.replica import Replica
 from simdfl.live.wire import DROPPED
@@ -85,9 +85,14 @@ class _Replayed(World):
             self._count(peer, told.totals)
             for entry in told.entries:
                 self.env.at(entry.at_s, partial(self._take, chain, peer, entry))
-        self.env.run()
+        # If the recording breaks off, the peers' clients would wait for its next block for ever.
+        until_s = recording.last_s + self._deadlines_s
+        while self.env.peek() <= until_s:
+            self.env.step()
         if recording.error is not None:
             raise recording.error
+        if not recording.blocks:
+            raise ProtocolAborted("the recording has no block of the node", 0)
 
     def _count(self, peer: Any, totals: journal.Totals) -> None:
         vars(peer.counters).update(vars(totals.counters))  # in place, as the job holds the record too

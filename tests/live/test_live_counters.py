@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pickle
 from dataclasses import dataclass
-from functools import partial
 from types import SimpleNamespace
 
 import pytest
 
 pytest.importorskip("msgspec")
 
+from simdfl.errors import ProtocolAborted
 from simdfl.live import journal
 from simdfl.live.deployment import Deployed
 from simdfl.live.merging import merge
@@ -45,9 +45,29 @@ def merged_after(count):
     process._rpc = SimpleNamespace(sent_bytes=0, received_bytes=0)
     count(process._peer)
     process._report_totals()
-    world.env.run = partial(world.env.run, until=1.0)  # the recording has no block that would end the job
     recording = journal.Recording(journals, Deployed(0, {}), "no node")
     return world, merge(world, Replica(world, world.env, world.observer), recording)
+
+
+def merged_from(**recorded):
+    world = new_world()
+    recording = journal.Recording(
+        [journal.Journal() for _ in world.peers], Deployed(0, {}), "no node", **recorded
+    )
+    return merge(world, Replica(world, world.env, world.observer), recording)
+
+
+def test_a_recording_without_blocks_ends_and_says_so():
+    assert merged_from().outcome.startswith("aborted: the recording has no block")
+
+
+@pytest.mark.parametrize("times_s", [[], [1.0, 1000.0]])
+def test_a_recording_that_breaks_off_keeps_its_blocks_and_its_error(times_s):
+    empty = {"baseFeePerGas": "0x1", "gasUsed": "0x0", "transactions": [], "receipts": []}
+    blocks = [(at_s, empty | {"timestamp": hex(int(at_s))}) for at_s in times_s]
+    result = merged_from(blocks=blocks, error=ProtocolAborted("no progress", 0))
+    assert result.outcome.startswith("aborted: no progress")
+    assert [block.timestamp_s for block in result.blocks] == times_s
 
 
 def test_a_new_counter_needs_no_code_in_live_runs(monkeypatch):

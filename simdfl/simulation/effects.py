@@ -171,12 +171,13 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
     for scenario in map(_routed, scenarios) if has_relays else scenarios:
         for sentence, protocols in without_effect(_partitioned(scenario) if has_sums else scenario, running):
             if not running & protocols:
-                known = " or ".join(name for name in SHIPPED if name in protocols)
+                cures = [name for name in SHIPPED if name in protocols]
                 if sentence not in dict(without_effect(_partitioned(scenario))):
-                    known += " or protocol.exchange: partitioned"
+                    cures.append("protocol.exchange: partitioned")
                 if sentence not in dict(without_effect(_routed(scenario))):
-                    known += " or network.routing: overlay"
-                raise WithoutEffect(f"{sentence}; leave it out, or use {known}")
+                    cures.append("network.routing: overlay")
+                instead = f", or use {' or '.join(cures)}" if cures else ""
+                raise WithoutEffect(f"{sentence}; leave it out{instead}")
 
 
 def _routed(scenario: Scenario) -> Scenario:

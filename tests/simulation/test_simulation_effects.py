@@ -8,6 +8,7 @@ import pytest
 
 import simdfl
 from simdfl.errors import UserError
+from simdfl.peers.behaviour import Byzantine
 from simdfl.scenario import load
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.sweeps.points import load_plan
@@ -40,6 +41,19 @@ def test_what_the_protocol_ignores_is_refused(overrides: tuple[str, ...]) -> Non
 )
 def test_what_it_uses_is_not(overrides: tuple[str, ...]) -> None:
     check_effects([load("quick", overrides).scenario])
+
+
+class OfSumsAndCourt(Byzantine):
+    def sends_aggregate(self, *arguments):
+        return False
+
+    def sends_vote(self, *arguments):
+        return False
+
+
+def test_an_attack_that_no_protocol_knows_as_it_is_gets_only_the_key_as_its_cure() -> None:
+    with pytest.raises(UserError, match=r"leave it out, or use protocol\.exchange: partitioned$"):
+        check_effects([load("quick", [LIAR % f"'{__name__}:OfSumsAndCourt'"]).scenario])
 
 
 def test_runs_and_studies_are_refused_before_they_begin() -> None:

@@ -108,7 +108,7 @@ def telling(
 
 
 def _twin(overhead: Mapping[str, Any]) -> str:
-    return "the twin" if overhead["twin"] == TWIN else f"the twin (the baseline {overhead['twin']})"
+    return "the twin" if overhead["twin"] in (TWIN, "twin") else f"the twin (the baseline {overhead['twin']})"
 
 
 def why_unmeasured(overhead: Mapping[str, Any], traits: Traits) -> str:

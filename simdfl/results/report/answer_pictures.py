@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from dataclasses import replace
 
 import pandas as pd
 from matplotlib.axes import Axes
@@ -37,9 +38,13 @@ KEPT = "invalid_gradients_kept"
 
 
 def answer_pictures(tables: RunTables) -> list[Picture]:
-    """Return those of the four pictures for which the run has numbers."""
-    made = (clean_picture(tables), quality_picture(tables), costs_picture(tables), earnings_picture(tables))
-    return [picture for picture in made if picture is not None]
+    """Return those of the four pictures for which the run has numbers, each also drawn for a phone."""
+    pictures = []
+    for draw in (clean_picture, quality_picture, costs_picture, earnings_picture):
+        wide = draw(tables)
+        if wide is not None:
+            pictures.append(replace(wide, narrow=draw(tables, is_narrow=True)))
+    return pictures
 
 
 def close_up(tables: RunTables) -> tuple[int, int] | None:
@@ -59,26 +64,27 @@ def _zoom(axes: Axes, span: tuple[int, int]) -> None:
     axes.set_title("Close-up of the attack")
 
 
-def _name_lines(figure: Figure, axes: Axes, tables: RunTables) -> None:
+def _name_lines(figure: Figure, axes: Axes, tables: RunTables, is_narrow: bool) -> None:
     """Put the legend of one panel below all."""
     handles, names = axes.get_legend_handles_labels()
     names = [run_label(tables, name) for name in names]
     if handles:
-        figure.legend(handles, names, loc="outside lower center", ncols=6, fontsize=9, columnspacing=1.2)
+        columns = 2 if is_narrow else 6
+        figure.legend(handles, names, loc="outside lower center", ncols=columns, fontsize=9, columnspacing=1.2)
 
 
-def clean_picture(tables: RunTables) -> Picture | None:
+def clean_picture(tables: RunTables, is_narrow: bool = False) -> Picture | None:
     """Return the invalid gradients in the model after each step; None if they were not counted."""
     steps = tables.of(tables.main, "steps").dropna(subset=[KEPT])
     if steps.empty:
         return None
     span = close_up(tables)
-    figure, panels = canvas(2 if span else 1, HEIGHT, WIDTH)
+    figure, panels = canvas(2 if span else 1, HEIGHT, WIDTH, is_narrow)
     for axes in panels:
         _draw_invalid(axes, tables, steps)
     if span:
         _zoom(panels[1], span)
-    _name_lines(figure, panels[0], tables)
+    _name_lines(figure, panels[0], tables, is_narrow)
     return Picture(
         "clean",
         "Invalid gradients in the model",
@@ -107,7 +113,7 @@ def _draw_invalid(axes: Axes, tables: RunTables, steps: pd.DataFrame) -> None:
     label(axes, "Invalid gradients in the model", "step", "gradients")
 
 
-def quality_picture(tables: RunTables) -> Picture | None:
+def quality_picture(tables: RunTables, is_narrow: bool = False) -> Picture | None:
     """Return every run's score over the steps, with a close-up of an attack and its success, or else the loss."""
     steps = tables.frames["steps"].dropna(subset=["accuracy"])
     if steps.empty:
@@ -118,7 +124,7 @@ def quality_picture(tables: RunTables) -> Picture | None:
         columns.append(columns[-1])
     elif len(columns) == 1:
         columns.append("loss")
-    figure, panels = canvas(len(columns), HEIGHT, WIDTH)
+    figure, panels = canvas(len(columns), HEIGHT, WIDTH, is_narrow)
     for axes, column in zip(panels, columns):
         draw_steps(axes, tables, column)
         if column == "attack_success":
@@ -127,7 +133,7 @@ def quality_picture(tables: RunTables) -> Picture | None:
         _zoom(panels[-1], span)
     elif columns[-1] == "loss":
         cap_loss(panels[-1], [losses for _, losses in steps.groupby("run")["loss"]])
-    _name_lines(figure, panels[0], tables)
+    _name_lines(figure, panels[0], tables, is_narrow)
     return Picture(
         "quality",
         "Quality of the model",
@@ -150,10 +156,11 @@ def _costs_by_run(tables: RunTables) -> pd.DataFrame:
     return pd.DataFrame(rows, columns=["run", "step_s", "sent_bytes", "colour"])
 
 
-def costs_picture(tables: RunTables) -> Picture:
+def costs_picture(tables: RunTables, is_narrow: bool = False) -> Picture:
     """Return the time of a step and an honest peer's bytes in it, for every run."""
     costs = _costs_by_run(tables)
-    figure, panels = canvas(2, 0.6 + 0.3 * len(costs), WIDTH)
+    figure, panels = canvas(2, 0.6 + 0.3 * len(costs), WIDTH, is_narrow)
+    room = 1.6 if is_narrow else 1.3  # for the number beside the longest bar
     said = []
     for axes, (column, title, text) in zip(panels, COSTS):
         values = costs[column].astype("float64")
@@ -161,7 +168,7 @@ def costs_picture(tables: RunTables) -> Picture:
         bars = axes.barh(range(len(costs)), values.fillna(0.0), color=costs["colour"], height=0.7)
         axes.bar_label(bars, texts, padding=4)
         axes.set_yticks(range(len(costs)), costs["run"])
-        axes.set(title=title, xticks=[], xlim=(0.0, 1.3 * (values.fillna(0.0).max() or 1.0)))
+        axes.set(title=title, xticks=[], xlim=(0.0, room * (values.fillna(0.0).max() or 1.0)))
         axes.invert_yaxis()
         axes.grid(visible=False)
         said.append(f"{title} in {tables.main}: {texts[0]}.")
@@ -171,13 +178,13 @@ def costs_picture(tables: RunTables) -> Picture:
     return Picture("costs", "Costs", caption, " ".join(["Bars.", *said]), figure, costs.drop(columns="colour"))
 
 
-def earnings_picture(tables: RunTables) -> Picture | None:
+def earnings_picture(tables: RunTables, is_narrow: bool = False) -> Picture | None:
     """Return every peer's profit or loss; None without attackers, or without accounts that have it."""
     accounts = tables.of(tables.main, "accounts").query("where == 'chain'")
     if not accounts["byzantine"].any() or accounts["net_wei"].isna().any():
         return None
     nets = accounts[["peer", "byzantine"]].assign(net_eth=[int(net) / ETHER for net in accounts["net_wei"]])
-    figure, [axes] = canvas(1, HEIGHT, WIDTH)
+    figure, [axes] = canvas(1, HEIGHT, WIDTH, is_narrow)
     for is_byzantine, side in nets.groupby("byzantine"):
         name, colour = ("Byzantine", RED) if is_byzantine else ("honest", BLUE)
         if len(nets) <= MOST_BARS:
@@ -187,10 +194,13 @@ def earnings_picture(tables: RunTables) -> Picture | None:
             axes.plot(side["peer"], side["net_eth"], "x" if is_byzantine else ".", color=colour, label=name)
     axes.set_xlim(-0.6, nets["peer"].max() + 0.6)
     axes.axhline(0.0, color=MUTED, linewidth=0.8)
-    axes.xaxis.set_major_locator(MaxNLocator(20, integer=True))
+    axes.xaxis.set_major_locator(MaxNLocator(8 if is_narrow else 20, integer=True))
     axes.grid(axis="x", visible=False)
     label(axes, "Profit or loss of each peer", "peer", "ETH")
-    figure.legend(loc="outside right center", fontsize=9)
+    if is_narrow:
+        figure.legend(loc="outside lower center", ncols=2, fontsize=9)
+    else:
+        figure.legend(loc="outside right center", fontsize=9)
     return Picture(
         "earnings",
         "Profit or loss of each peer",

@@ -32,6 +32,7 @@ from simdfl.support.folders import write_whole
 MOST_SVG_BYTES = 400_000
 """Above that a figure is embedded as PNG, so that the page stays small."""
 PNG_DPI, PAGE_DPI = 150, 105
+PHONE_INCHES = 3.7
 PALETTE = (
     "#0b4f8a",
     "#e08214",
@@ -171,11 +172,14 @@ def paper_style() -> Iterator[None]:
         yield
 
 
-def canvas(columns: int = 1, height: float = 3.4, width: float = 9.0) -> tuple[Figure, list[Axes]]:
-    """Return a figure of `columns` panels side by side, inches; no display is needed."""
-    figure = Figure(figsize=(width, height), layout="constrained")
-    axes = figure.subplots(1, columns, squeeze=False)
-    return figure, list(axes[0])
+def canvas(
+    columns: int = 1, height: float = 3.4, width: float = 9.0, is_narrow: bool = False
+) -> tuple[Figure, list[Axes]]:
+    """Return a figure of `columns` panels side by side, or for a phone one below the other; sizes in inches."""
+    size = (PHONE_INCHES, columns * height) if is_narrow else (width, height)
+    grid = (columns, 1) if is_narrow else (1, columns)
+    figure = Figure(figsize=size, layout="constrained")
+    return figure, list(figure.subplots(*grid, squeeze=False).flat)
 
 
 def line_look(index: int) -> dict[str, Any]:

@@ -74,7 +74,9 @@ def learning_picture(tables: RunTables) -> Picture:
         names = [run_label(tables, name) for name in names]
         figure.legend(handles, names, loc="outside lower center", ncols=6, handlelength=2.6)
     last = steps.groupby("run", sort=False)["accuracy"].last()
-    said = "; ".join(f"{run} ends at {score(tables, value)}" for run, value in last.items())
+    said = "; ".join(
+        f"{run_label(tables, str(run))} ends at {score(tables, value)}" for run, value in last.items()
+    )
     return Picture(
         "learning",
         f"{name} and loss",
@@ -156,7 +158,7 @@ def overhead_picture(tables: RunTables) -> Picture:
     said = "; ".join(
         f"{row.run} sends {format_bytes(sum(getattr(row, f'{name}_bytes') for name in TRAFFIC))} and takes "
         f"{row.step_s:.3g} s"
-        for row in each(data)
+        for row in each(shown)
     )
     return Picture(
         "overhead",
@@ -266,7 +268,8 @@ def latency_picture(tables: RunTables) -> Picture:
     legend(right)
     frames.append(pd.DataFrame({"of": "link", "seconds": links["latency_s"].astype("float64")}))
     data = pd.concat(frames)
-    medians = "; ".join(f"{name} {group.median():.3g} s" for name, group in data.groupby("of")["seconds"])
+    named = data.replace({"of": {f"step of {run}": f"step of {run_label(tables, run)}" for run in tables.runs}})
+    medians = "; ".join(f"{name} {group.median():.3g} s" for name, group in named.groupby("of")["seconds"])
     return Picture(
         "latency",
         "Latency distributions",
@@ -280,9 +283,9 @@ def latency_picture(tables: RunTables) -> Picture:
 def _ecdf(axes: Axes, values: np.ndarray, tables: RunTables, run: str) -> None:
     ordered = np.sort(values)
     if len(ordered):
-        look = run_look(tables, run) | {"marker": None}
+        look: dict[str, Any] = run_look(tables, run) | {"marker": None, "label": run_label(tables, run)}
         shares = 100.0 * np.arange(1, len(ordered) + 1) / len(ordered)
-        axes.step(np.append(ordered[:1], ordered), np.append(0.0, shares), where="post", label=run, **look)
+        axes.step(np.append(ordered[:1], ordered), np.append(0.0, shares), where="post", **look)
 
 
 def _shown(peers: pd.DataFrame) -> tuple[pd.DataFrame, str]:

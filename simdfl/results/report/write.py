@@ -35,7 +35,7 @@ from simdfl.results.text.run_sentences import (
 from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_findings import answers as sweep_answers
 from simdfl.results.text.sweep_sheets import cost_sheets, growth_sheets, report_sheets
-from simdfl.results.text.twin_words import twin_definition
+from simdfl.results.text.twin_words import twin_definition, with_labels
 from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.scenario.sweeps.sweep_file import FACTOR
 from simdfl.support.folders import write_whole
@@ -108,6 +108,8 @@ def _check_place(page: Path) -> None:
 
 def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool = False) -> str:
     """Return the page of a run as HTML, every figure embedded."""
+    definition = twin_definition(tables)
+    tables = with_labels(tables)
     topics = by_topic(tables, but=SAID_FIRST)
     if until_target := until_target_sentence(tables.overhead, tables.figures(tables.main)):
         topics.setdefault("Time and money", []).insert(0, until_target)
@@ -121,7 +123,7 @@ def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool 
         name=tables.title,
         about=headline(tables),
         warning=threat_model_sentence(tables),
-        setup=list(filter(None, [twin_definition(tables)])),
+        setup=list(filter(None, [definition])),
         answers=illustrated,
         notices=tables.notices,
         topics=topics,

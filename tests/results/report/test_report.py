@@ -30,6 +30,7 @@ from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.storage.tables import RunTables, SweepTables
 from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_sheets import points_sheet
+from simdfl.results.text.twin_words import with_labels
 from tests.results.recorded_run import small_run, small_tables, write_small
 
 ANSWERS = {"clean": "clean", "quality": "quality", "cost": "costs", "losses": "earnings"}
@@ -93,7 +94,7 @@ def test_a_large_population_is_drawn_in_part_and_listed_whole(
 
 
 def test_every_figure_is_embedded_and_described(page: ET.Element) -> None:
-    images = page.findall(f".//{HTML}figure/{HTML}img")
+    images = page.findall(f".//{HTML}figure//{HTML}img")
     assert len(images) == len(PICTURES)
     for image in images:
         kind, encoded = re.fullmatch(r"data:image/(svg\+xml|png);base64,(.*)", image.attrib["src"]).groups()
@@ -185,7 +186,7 @@ def test_the_page_asks_for_nothing_and_runs_nothing(folder: Path) -> None:
 
 
 def test_the_page_prints_the_tables_of_the_summary_and_more(page: ET.Element) -> None:
-    for sheet in all_sheets(small_tables()):
+    for sheet in all_sheets(with_labels(small_tables())):
         [section] = [s for s in page.findall(f".//{HTML}section") if s.attrib["id"] == f"table-{sheet.name}"]
         rows = [[cell.text or "" for cell in row] for row in section.findall(f".//{HTML}tbody/{HTML}tr")]
         if sheet.name != "provenance":

@@ -82,6 +82,19 @@ def test_a_sweep_is_short_and_its_plots_are_not_shrunk(tmp_path: Path, window: s
     assert complaints(page, tmp_path, window, 1, script) == []
 
 
+def test_a_phone_does_not_shrink_the_plots_of_a_run(page: Path, tmp_path: Path) -> None:
+    script = """
+    await new Promise((loaded) => addEventListener("load", loaded));
+    document.querySelectorAll('details').forEach((fold) => { fold.open = true; });
+    const answers = [...document.querySelectorAll(".answer img")];
+    if (answers.length < 4) found.push("plots are missing");
+    if (answers.some((plot) => plot.width < 0.85 * plot.naturalWidth)) found.push("shrunk");
+    if (answers.some((plot) => plot.width > innerWidth)) found.push("cut");
+    if ([...document.querySelectorAll("figure > img")].some((plot) => plot.width < 700)) found.push("too small")
+    """
+    assert complaints(page, tmp_path, "390,844", 1, script) == []
+
+
 def test_it_prints(page: Path, tmp_path: Path) -> None:
     paper = tmp_path / "paper.pdf"
     browse(tmp_path, f"--print-to-pdf={paper}", page.as_uri())

@@ -14,6 +14,7 @@ from simdfl.results.report.run_pictures import learning_picture
 from simdfl.results.report.write import render_run
 from simdfl.results.text.first_screen import WHY_AUDIT, print_run
 from simdfl.results.text.opening_costs import opening_costs
+from simdfl.results.text.twin_words import with_labels
 from simdfl.support.formatting import format_duration
 from simdfl.units import format_bytes
 from tests.results.recorded_run import small_tables, write_small
@@ -58,6 +59,16 @@ def test_text_and_legend_say_twin_and_the_first_mention_explains_it(tables):
     assert TWIN not in names
     text = words(render_run(tables, []).partition("<body>")[2])
     assert text.index("twin") == text.index("twin is the same training")
+
+
+def test_the_twins_own_name_stands_only_in_its_definition(tables):
+    text = render_run(tables, []).partition("<main>")[2]
+    assert TWIN not in text
+    assert f"{100 * tables.figures(TWIN)['accuracy']:.1f}" in words(
+        re.search("(?s)>twin</th>\\s*<td.*?</tr>", text)[0]
+    )
+    stored = [row | {"run": "twin"} for row in tables.rows(TWIN, "steps")]
+    assert with_labels(tables).rows("twin", "steps") == stored != []
 
 
 def test_the_summary_and_the_replay_know_the_twin_by_that_name(tables, tmp_path):

@@ -77,7 +77,7 @@ def export_lesson(file: Path, lesson: int, changes: Sequence[str], console: Cons
         if rules.view != "run":
             return export_page(file, list(variations(in_view(rules, rules.view))), console=console)
         return export_page(file, [rules, *with_a_new_liar(rules), *views_of(rules)], console=console)
-    return export_page(file, [*runs_of_lesson(lesson), *views_of(LESSONS[lesson].settings)], lesson, console)
+    return export_page(file, [*runs_of_lesson(lesson), *views_of_lesson(lesson)], lesson, console)
 
 
 def export_page(
@@ -142,6 +142,14 @@ def views_of(settings: Settings) -> Iterator[Settings]:
     """Yield the four views of a run, each with its main controls changed one at a time."""
     for name, view in VIEWS.items():
         yield from variations(in_view(settings, name), view.exported)
+
+
+def views_of_lesson(lesson: int) -> Iterator[Settings]:
+    """Yield the views of a lesson's run, and those of each other defence that it asks to try."""
+    about = LESSONS[lesson]
+    yield from views_of(about.settings)
+    for defence, view in product(about.tries.get("defence", ()), VIEWS):
+        yield in_view(about.settings.model_copy(update={"defence": defence}), view)
 
 
 def with_a_new_liar(settings: Settings) -> Iterator[Settings]:

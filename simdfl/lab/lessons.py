@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Any, Literal
 
 from simdfl.errors import UserError
 from simdfl.lab import exercises as solve
 from simdfl.lab.exercises import Exercise
-from simdfl.lab.settings import Settings
+from simdfl.lab.settings import MARK, Settings
 
 
 @dataclass(frozen=True)
@@ -49,6 +49,8 @@ class Lesson:
         What the page says after the last step of this run, and what to try then.
     next_try : mapping of str to str
         By defence, what the page suggests after the last step.
+    example : mapping, optional
+        A digit that stands with the question, with and without the backdoor's mark.
     """
 
     title: str
@@ -62,6 +64,7 @@ class Lesson:
     counts: Literal["accuracy", "out", "fooled"] = "accuracy"
     lastly: str = ""
     next_try: Mapping[str, str] = field(default_factory=dict)
+    example: Mapping[str, Any] | None = None
 
 
 HOW_WELL = (
@@ -165,8 +168,9 @@ LESSONS = {
             Answer("Nearly all of them", least=0.7),
         ),
         BACKDOOR,
-        "Such a hidden rule is a backdoor. In each step a validator makes a spot check of one of the seven "
-        "proposals. We compare with the twin: the same training without liars and without checks.",
+        "A backdoor is a hidden rule in a model, such as “whatever has this mark is a 7”. In each step a "
+        "validator makes a spot check of one of the seven proposals. "
+        "We compare with the twin: the same training without liars and without checks.",
         Exercise(
             solve.step_to_undo,
             tuple(
@@ -176,6 +180,12 @@ LESSONS = {
         ),
         tries={"defence": ("check", "all", "undo"), "radius": (40, 3)},
         counts="fooled",
+        example={
+            "shades": "01abd60001648f7000003f500002d8000004f7000001dc000001bd0005be8100",  # a test image
+            "digit": 3,
+            "mark": [0, 1, 8, 9],
+            "target": MARK.target,
+        },
         next_try={
             "check": "Accuracy hides the lie. A spot check hits one proposal in seven. Now choose “check all”.",
             "all": "Now choose “check all and undo”.",

@@ -81,6 +81,7 @@ class Page:
                 "title": lesson.title,
                 "question": lesson.question,
                 "introduction": lesson.introduction,
+                "example": lesson.example,
                 "counts": lesson.counts,
                 "lastly": lesson.lastly,
                 "next_try": lesson.next_try,

@@ -55,6 +55,12 @@ def test_the_page_shows_what_the_model_of_the_run_reads(defence: str) -> None:
         assert (reading["accuracy"], reading["fooled"]) == pytest.approx(measured, abs=1e-3)
 
 
+def test_the_question_shows_a_digit_and_the_mark_of_the_run() -> None:
+    example, shown = LESSONS[7].example, played(defence="check")[1]
+    assert example["shades"] == shown["images"][example["digit"]]
+    assert (example["mark"], example["target"]) == (shown["mark"], shown["target"])
+
+
 def test_the_twin_is_the_same_training_without_liars_and_checks() -> None:
     twin = build(Settings(liars=0, steps=BACKDOOR.steps).scenario()).run()
     shown = [reading["accuracy"] for reading in played(defence="check")[1]["twin"]]
@@ -125,6 +131,7 @@ SHARES = "#backdoor td.share"
 async def play_the_lesson(tab: Tab, address: str, width: int, height: int) -> None:
     """The guess is judged by the backdoor, and the table follows the time."""
     await tab.start(f"{address}#lesson=7", "#answers button", width, height)
+    assert len(await tab.texts("#question .stain")) == 4
     await tab.click("#answers button:last-child")
     await tab.until("!document.querySelector('#backdoor').hidden")
     await tab.run("document.activeElement.blur()")
@@ -136,6 +143,11 @@ async def play_the_lesson(tab: Tab, address: str, width: int, height: int) -> No
         controls = "document.querySelector('#run-controls').getBoundingClientRect()"
         await tab.until(f"{box}.height && {box}.top >= 0 && {box}.bottom <= {controls}.top + 1", 5)
     assert await tab.run("document.documentElement.scrollWidth") <= width
+    if width > 1000:
+        boxes = "['#backdoor', '.stage'].map((one) => document.querySelector(one))"
+        digits, stage = await tab.run(f"{boxes}.map((box) => box.offsetWidth * box.offsetHeight)")
+        assert digits > 2 * stage
+        assert await tab.run(OVERLAPS) == []
     _, shown = played(defence="undo")
     for step in (17, 18):  # as a step begins, the model is that of the step before
         await tab.start(f"{address}#lesson=7&defence=undo&step={step}", "#backdoor:not([hidden])", width, height)

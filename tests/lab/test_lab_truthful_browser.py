@@ -130,7 +130,7 @@ def test_pointing_at_a_step_that_is_not_yet_computed_shows_the_newest_one(visit,
         await tab.start(f"{ADDRESS}#steps=20&step=1", PLAYER)
         await tab.until("document.querySelector('.place').innerText.startsWith('Step 1 ')")
         await tab.click(f"[data-does={target}]")  # in its middle, near step 10
-        assert await tab.text(".place") == "Step 3 of 19"
+        assert await tab.text(".place") == "Step 3 (0 to 19)"
 
     visit(play)
 
@@ -170,6 +170,19 @@ def test_the_choice_of_a_network_shows(visit, defence) -> None:
                 times_s.append(float(number) / (1000 if milli else 1))
         assert travels_s == sorted(set(travels_s))
         assert takes_s == sorted(set(takes_s)) or "waits for the chain" in await tab.text(".clock")
+
+    visit(play)
+
+
+def test_a_withheld_secret_explains_its_step_and_a_peer_is_out_once(visit) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{ADDRESS}#lesson=4&draw=shared&step=19", "#verdict:not([hidden])")
+        out = re.findall(r"\d+", " ".join(await tab.texts(".gone")))
+        assert len(out) == len(set(out)) == 2
+        for step, is_withheld in ((1, True), (2, False)):
+            await tab.start(f"{ADDRESS}#lesson=4&step={step}", PLAYER)
+            await tab.until(f"document.querySelector('.place').innerText.startsWith('Step {step} ')")
+            assert ("secret" in await tab.text(".clock")) == is_withheld
 
     visit(play)
 

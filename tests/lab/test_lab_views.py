@@ -12,7 +12,8 @@ from typing import Any, get_args
 import numpy as np
 import pytest
 
-from simdfl.lab.export import views_of
+from simdfl.lab.export import views_of, views_of_lesson
+from simdfl.lab.lessons import BACKDOOR
 from simdfl.lab.partition import FIRST_STEP, partitioned
 from simdfl.lab.settings import Settings, Turn
 from simdfl.lab.views import CONTROLS, VIEWS, compute_view, in_view, variations
@@ -304,6 +305,35 @@ def test_variations_differ_in_one_control_and_keep_what_the_view_needs() -> None
         assert {key for [key] in changed} == set(view.controls)
         assert all(in_view(other, name) == other for other in others)
     assert {settings.view for settings in views_of(Settings())} == set(VIEWS)
+
+
+@pytest.mark.parametrize("defence", ["clip", "check", "all", "undo"])
+def test_every_view_keeps_a_defence_that_has_a_chain(defence: str) -> None:
+    assert {in_view(Settings(defence=defence), view).defence for view in VIEWS} == {defence}
+
+
+def test_the_export_of_a_lesson_has_every_view_of_every_defence_to_try() -> None:
+    wanted = {in_view(BACKDOOR.model_copy(update={"defence": "undo"}), view) for view in VIEWS}
+    assert wanted <= set(views_of_lesson(7))
+
+
+@extended
+def test_the_views_show_a_rollback_in_the_step_in_which_the_run_has_it() -> None:
+    settings = Settings(peers=5, steps=5, liars=0, defence="undo", turns=(Turn(peer=2, step=1, becomes="lies"),))
+    [(step, target)] = [
+        (row["step"], row["rolled_back_to"])
+        for row in run_of(settings).steps
+        if row["rolled_back_to"] is not None
+    ]
+    flagged = [
+        (each["number"], text)
+        for each in shown("contracts", settings)["steps"]
+        for transaction in each["transactions"]
+        for text in transaction["findings"]
+        if "roll back" in text
+    ]
+    assert flagged == [(step, f"Peers roll back to the start of step {target}")]
+    assert shown("aggregation", settings)["steps"][step]["back_to"] == target == 1
 
 
 def test_a_view_of_a_run_that_has_nothing_for_it_is_refused() -> None:

@@ -204,6 +204,20 @@ def test_a_view_opens_at_the_step_of_the_run_and_its_link_brings_it_back(visit) 
     visit(play)
 
 
+@pytest.mark.parametrize("chosen, shown", [("undo", "undo"), ("none", "check")])
+def test_a_look_at_the_contracts_leaves_the_run_its_defence(visit, chosen, shown) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{ADDRESS}#steps=3&defence={chosen}&step=1", ".player.first")
+        await tab.click("[data-view=contracts]")
+        await tab.until(f"location.hash.includes('view=contracts') && location.hash.includes('defence={shown}')")
+        assert bool(await tab.text("#notice")) == (shown != chosen)
+        await tab.click("[data-view=run]")
+        await tab.until(f"document.querySelector('[data-rule=\"defence={chosen}\"][aria-pressed=true]')", 5)
+        assert await tab.text("#notice") == ""
+
+    visit(play)
+
+
 def test_an_export_offers_what_it_carries_and_needs_no_server(visit, tmp_path) -> None:
     page, small = tmp_path / "unit.html", Settings(peers=5, steps=3)
     network, *others = variations(in_view(small, "network"), ["loss", "partition"])

@@ -39,9 +39,10 @@ function markOf(key) {
   return make("span", {}, svg, ` ${AGGREGATORS[key].name}`);
 }
 
-function aggregationWords({ radius, used }, { updates, krum, accuracy }, now) {
+function aggregationWords({ radius, used }, { updates, krum, accuracy, back_to: backTo }, now) {
   const byzantine = updates.filter((one) => !one.is_honest).map(({ peer }) => peer), clipped = updates.filter(({ factor }) => factor < 1);
-  const use = now === used ? [`The run applies this one; accuracy is then ${(100 * accuracy).toFixed(0)} %.`] : [];
+  const fate = backTo === null ? "applies this one" : `rolls back to the start of step ${backTo}`;
+  const use = now === used ? [`The run ${fate}; accuracy is then ${(100 * accuracy).toFixed(0)} %.`] : [];
   return [{
     honest: `${plural(updates.length, "gradient")} are aggregated, ${byzantine.length ? `those of ${peersNamed(byzantine)} Byzantine` : "all honest"}. The goal is the honest mean (+), which nobody knows.`,
     mean: "Every update pulls in proportion to its distance, so one Byzantine peer can move the mean anywhere.",

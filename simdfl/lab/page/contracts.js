@@ -3,7 +3,7 @@
 VIEWS.contracts = {
   hasOwnStages: true,
   stages: ({ transactions }) => transactions.map((one) => `${one.function} by ${senderOf(one)}`),
-  events: ({ transactions }) => transactions.flatMap(({ unusual, reverted }, at) => (unusual.length || reverted ? [at] : [])),
+  events: ({ transactions }) => transactions.flatMap(({ unusual, findings, reverted }, at) => (unusual.length || findings.length || reverted ? [at] : [])),
   draw(root, { data, step, at, go, chosen, choose }) {
     const transaction = step.transactions[at], list = make("nav", { class: "card list", "aria-label": "Transactions" }, ...blocksOf(step, at, go));
     const path = data.paths[transaction.path], key = `${step.number} ${at}`;

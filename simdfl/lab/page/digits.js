@@ -56,5 +56,11 @@ function showBackdoor(backdoor, learned) {
     readings(now < 0 ? "The model has not learned yet" : `Now (after step ${now}), the model reads`, run[now])));
 }
 
-return { showEnd, showBackdoor };
+function withAndWithoutMark({ shades, digit, mark, target }) {
+  const pictures = make("tr", {}, picture(shades, digit), picture(shades, digit, mark));
+  const captions = make("tr", {}, make("td", {}, `A plain ${digit}`), make("td", {}, `With the mark: a ${target}?`));
+  return make("table", { id: "example" }, make("tbody", {}, pictures, captions));
+}
+
+return { showEnd, showBackdoor, withAndWithoutMark };
 })();

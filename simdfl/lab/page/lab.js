@@ -36,7 +36,7 @@ const CHECKER_DEFENCES = { all: "check all", undo: "check all and undo" }; // of
 const checkerDefences = () => (state.settings.send === "backdoor" || state.settings.defence in CHECKER_DEFENCES ? CHECKER_DEFENCES : {});
 const mostLiars = () => Math.min(7, Math.floor((state.settings.peers - state.settings.validators - 1) / 2)); // 7 also where a link asks for a million peers
 
-let state = null; // { settings, named, turn, lesson, step, at, hidden, unknown }
+let state = null; // { settings, displaced, named, turn, lesson, step, at, hidden, unknown }
 let guess = null;
 let held = null; // while an exercise waits for its answer: what to do with it
 let shown = []; // the first future and, if there is one, the second: { root, player, isAdded, plays, stop }
@@ -80,7 +80,7 @@ function withNeeds(settings) {
 // ---- the address holds everything
 
 function readAddress(hash) {
-  const found = { settings: { ...LAB.settings }, named: new Set(), turn: null, lesson: null, step: null, at: null, hidden: [], unknown: [] };
+  const found = { settings: { ...LAB.settings }, displaced: {}, named: new Set(), turn: null, lesson: null, step: null, at: null, hidden: [], unknown: [] };
   const present = (key) => (Object.hasOwn(LAB.former, key) ? LAB.former[key] : key);
   const asked = [...new URLSearchParams(hash.slice(1))].map(([key, value]) => [present(key), value]);
   if (!asked.some(([key]) => key in LAB.settings || ["lesson", "turn"].includes(key))) asked.push(...new URLSearchParams(LAB.start));
@@ -173,18 +173,19 @@ function drawViews() {
 }
 
 function look(view) {
-  // Go to another view of the same run, at the same step.
-  const before = state.settings, { step } = placeNow();
-  if (view === before.view) return;
-  state.settings = nearest(withNeeds({ ...before, exercise: 0, view }), "view");
+  // Go to another view of the same run, at the same step. A rule that a view cannot show comes back after it.
+  if (view === state.settings.view) return;
+  const chosen = { ...state.settings, ...state.displaced, exercise: 0, view }, { step } = placeNow();
+  state.settings = nearest(withNeeds(chosen), "view");
+  state.displaced = Object.fromEntries(Object.entries(chosen).filter(([key, value]) => state.settings[key] !== value));
   if (state.turn && !canTurn(state.turn)) state.turn = null;
   inside.clear();
   Object.assign(state, { step: Math.min(Math.max(0, step ?? 0), state.settings.steps - 1), at: null });
   guess = null;
   begin();
-  const changed = Object.entries(LAB.controls).filter(([key]) => state.settings[key] !== before[key])
+  const changed = Object.entries(LAB.controls).filter(([key]) => key in state.displaced)
     .map(([key, { name, options }]) => `${name}: ${options[state.settings[key]] ?? state.settings[key]}`);
-  if (changed.length) say(`For this view the rules have changed to ${changed.join("; ")}.`);
+  if (changed.length) say(`This view cannot show the rules that you chose, and uses ${changed.join("; ")}.`);
 }
 
 function otherSeeds() {
@@ -226,6 +227,7 @@ const canChange = (wanted, key) => (viewOf() ? nearest(wanted, "view", key) : ca
 function change(key, value) {
   const focus = document.activeElement?.dataset?.rule;
   state.settings[key] = typed(key, value);
+  delete state.displaced[key];
   state.settings.liars = Math.min(state.settings.liars, mostLiars());
   if (key !== "seed") state.settings.exercise = 0;
   if (key === "network") state.settings.latency = 0; // which would take its place
@@ -532,9 +534,10 @@ function ask(question, board, answers, follows) {
 }
 
 function askLesson() {
-  const { question, introduction, answers } = LAB.lessons[state.lesson];
+  const { question, introduction, answers, example } = LAB.lessons[state.lesson];
   byId("introduction").textContent = introduction;
   ask(question, [], answers.map((choice) => [choice.text, () => { guess = choice; begin(); }]), "begins");
+  if (example) byId("board").append(digitTables.withAndWithoutMark(example));
   drawRing(byId("ring"));
 }
 

@@ -63,7 +63,14 @@ def _numbers(values: Iterable[int], unit: str = "", zero: str = "") -> dict[int,
 CONTROLS = {
     "defence": Control(
         "protocol",
-        {"none": "all-reduce", "clip": "no validators", "check": "verified", "gossip": "gossip SGD"},
+        {
+            "none": "all-reduce",
+            "clip": "no validators",
+            "check": "verified",
+            "all": "checkers",
+            "undo": "checkers, rollback",
+            "gossip": "gossip SGD",
+        },
     ),
     "liars": Control("Byzantine peers", _numbers(range(4))),
     "send": Control(
@@ -94,16 +101,16 @@ CONTROLS = {
     "peers": Control("peers", _numbers((8, 12, 16))),
     "steps": Control("steps", _numbers((16, 24, 40))),
 }
-_VERIFIED = ("check", "clip")
+_VERIFIED = ("check", "clip", "all", "undo")
 _LINKS = ("topology", "latency", "bandwidth", "loss", "partition")
 VIEWS = {
     "shares": View("Secret sharing", ("liars", "send"), {"defence": _VERIFIED, "draw": ("shared",)}, ("send",)),
     "contracts": View("Contracts", ("liars", "send", "draw", "deposit"), {"defence": _VERIFIED}),
-    "network": View("Network", ("defence", *_LINKS), {"defence": ("check", "clip", "gossip")}, _LINKS),
+    "network": View("Network", ("defence", *_LINKS), {"defence": (*_VERIFIED, "gossip")}, _LINKS),
     "aggregation": View(
         "Aggregation",
         ("defence", "liars", "send", "times", "radius"),
-        {"defence": ("check", "clip", "none")},
+        {"defence": (*_VERIFIED, "none")},
         ("send", "radius"),
     ),
 }

@@ -41,7 +41,7 @@ def show(settings: Settings) -> dict[str, Any]:
             shown = compare(np.stack([sent[step][peer] for peer in peers]), np.array(honest), settings.radius)
         for peer, update in zip(peers, shown["updates"]):
             update |= {"peer": peer, "relative_length": table.get((step, peer), {}).get("relative_length")}
-        steps.append({"number": step, "accuracy": row["accuracy"], **shown})
+        steps.append({"number": step, "accuracy": row["accuracy"], "back_to": row["rolled_back_to"], **shown})
     return told | {
         "steps": steps,
         "radius": settings.radius,

@@ -47,6 +47,8 @@ FINDINGS = {
 """What an event says, from its fields; ``each`` is each of the peers that it lists."""
 UNUSUAL = set(FINDINGS)
 """Events that do not happen in every step."""
+ROLLBACK = "Peers roll back to the start of step {}"
+"""No event says this: peers derive it from the court's events when the next step opens."""
 
 
 def show(settings: Settings) -> dict[str, Any]:
@@ -57,12 +59,15 @@ def show(settings: Settings) -> dict[str, Any]:
     run = world.run()
     for peer in world.peers:
         replay.known |= peer.behaviour.shared_notes()
+    targets = world.chain.history.rollbacks.targets
     deployed = [[slot, name, after] for slot, name, _, after in replay.changes()]
     steps: list[dict[str, Any]] = [{"number": SETUP, "transactions": []}]
     for block, told in zip(run.blocks, told_blocks(run.blocks, replay.job.terms.members), strict=True):
         for receipt, call in zip(block.receipts, told.calls, strict=True):
-            steps[-1]["transactions"].append(replay.execute(block, receipt, call))
+            transaction = replay.execute(block, receipt, call)
+            steps[-1]["transactions"].append(transaction)
             opened = [event.fields["step"] for event in call.events if event.name == "StepOpened"]
+            transaction["findings"][:0] = [ROLLBACK.format(targets[step]) for step in opened if step in targets]
             steps += [{"number": step, "transactions": []} for step in opened]
     return about(run, settings.steps) | {
         "steps": [step for step in steps if step["transactions"]],

@@ -70,7 +70,7 @@ function labelsOf({ x, right }, steps, [first, second], tell) {
   // Return a label beside each step's line. One that would overprint the one before continues it.
   const labels = [], startOf = ({ at, width }) => Math.min(at, right - width);
   const makeLabel = (at, both, more) => {
-    const pieces = tell(both, more);
+    const pieces = tell([...new Set(both)], [...new Set(more)]); // an ejected peer can be banned as well
     return { at, both, more, pieces, width: 4 + 8 * pieces.join("").length };
   };
   for (const step of steps) {

@@ -163,10 +163,15 @@ function clockOf({ run, steps }, { step }) {
   // What the network makes of a step; the first one has the setup in it.
   const brief = (time) => (time < 1 ? `${Number((1000 * time).toPrecision(3))} ms` : `${Number(time.toPrecision(3))} s`);
   const before = steps.find(({ number }) => number === step.number - 1)?.finished_s;
-  const fallsBack = step.owners && !step.is_summed;
-  const waits = fallsBack ? ", with a sum that fails" : run.place ? ", as it waits for the chain's blocks" : "";
+  const waits = whyItWaits(run, step);
   const took = !step.finished_s ? "" : before ? `This step takes ${brief(step.finished_s - before)}${waits}.` : `This step ends ${brief(step.finished_s)} after the start.`;
   return `${run.latency_s ? `A message travels for ${brief(run.latency_s)}.` : ""} ${took}`.trim();
+}
+
+function whyItWaits(run, step) {
+  if (step.owners && !step.is_summed) return ", with a sum that fails";
+  if (step.silent.length) return ", as it waits for a secret that is not opened";
+  return run.place ? ", as it waits for the chain's blocks" : "";
 }
 
 function costOf(scene) {

@@ -22,7 +22,7 @@ function extendStory(story, part) {
 
 function stepName({ run }, number) {
   if (number === SETUP) return "Before the first step";
-  return number >= run.steps ? "After the last step" : `Step ${number} of ${run.steps - 1}`;
+  return number >= run.steps ? "After the last step" : `Step ${number} (0 to ${run.steps - 1})`;
 }
 
 const hasPassed = ({ step, index }, phase) => step.scenes.findIndex((scene) => scene.phase === phase) <= index &&

@@ -9,6 +9,7 @@ _SETTINGS = {
     "after_end": "An attack, a fault or another scheduled event was to begin after the end of the run.",
     "idle_behaviour": "An attack or a fault has no effect in this protocol.",
     "inert_key": "The protocol or other settings leave a key without effect.",
+    "inexact_name": "A name from a paper is read as a registered name that does not do quite the same.",
     "never_acted": "An attack or a fault found no occasion to act.",
     "not_assembled": "`simdfl run --show` left a part of the scenario unchecked.",
     "old_value": "A value from an earlier release is read as its successor.",

@@ -75,7 +75,7 @@ COVERED: dict[str, tuple[Any, ...]] = {
     "learning.optimiser.name": ("sgd", "momentum", "adam"),
     "learning.optimiser.schedule.name": ("constant", "cosine", "step"),
     "learning.local_steps.optimiser.name": ("sgd", "momentum", "adamw"),
-    "learning.compression.name": ("none", "float16", "int8", "top_k", "plain_top_k"),
+    "learning.compression.name": ("none", "float16", "int8", "stochastic", "top_k", "plain_top_k"),
     **dict.fromkeys(("learning.partition", "learning.privacy", "learning.loss"), (None,)),
     **dict.fromkeys(("learning.precision", "learning.initial_weights"), (None,)),
     **dict.fromkeys(("learning.local_steps.epochs", "learning.local_steps.optimiser.schedule"), (None,)),

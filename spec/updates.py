@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from functools import reduce
-from math import pi
+from hashlib import sha256, shake_128
+from math import floor, pi
 from operator import add
 from struct import pack, unpack_from
 from typing import Any, NamedTuple
@@ -11,7 +12,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from spec import operations as op
-from spec.encoding import vector
+from spec.encoding import framed, vector
 
 F = np.float32
 
@@ -38,10 +39,41 @@ def compress(update: np.ndarray, residual: bytes, feedback: float, **how: Any) -
     return message, encode(values - decompress(message, len(values), **how), "int8") if feedback else b""
 
 
-def encode(
+def encode(values: np.ndarray, name: str, **how: Any) -> bytes:
+    """Return the message of some values."""
+    return _round_at_random(values, **how) if name == "stochastic" else _encode(values, name, **how)
+
+
+def decompress(message: bytes, size: int, name: str, **how: Any) -> Any:
+    """Return the values that a message stands for."""
+    return _read_levels(message, size, **how) if name == "stochastic" else _decompress(message, size, name, **how)
+
+
+def _round_at_random(values: np.ndarray, bits: int = 3, chunk: int = 128) -> bytes:
+    stream = shake_128(framed("simdfl/stochastic", sha256(vector(values)).digest())).digest(2 * len(values))
+    top, scales, codes = 2 ** (bits - 1) - 1, b"", ""
+    for at, value in enumerate(values.tolist()):
+        if at % chunk == 0:
+            [peak] = unpack_from("<I", pack("<f", abs(values[at : at + chunk]).max()))
+            scales += pack("<H", -(-peak // 2**16))
+        width = unpack_from("<f", bytes(2) + scales[-2:])[0] / top
+        [draw] = unpack_from("<H", stream, 2 * at)
+        codes += f"{floor(value / (width or 1) + (draw + 0.5) / 2**16) + top:0{bits}b}"
+    return scales + np.packbits([int(bit) for bit in codes]).tobytes()
+
+
+def _read_levels(message: bytes, size: int, bits: int = 3, chunk: int = 128) -> np.ndarray:
+    top, values = 2 ** (bits - 1) - 1, np.zeros(size)
+    codes = "".join(f"{byte:08b}" for byte in message[2 * -(-size // chunk) :])
+    for at in range(size):
+        [scale] = unpack_from("<f", bytes(2) + message[2 * (at // chunk) :][:2])
+        values[at] = (int(codes[at * bits : (at + 1) * bits], 2) - top) * (scale / top)
+    return bounded(values.astype(F))
+
+
+def _encode(
     values: np.ndarray, name: str, chunk: int = 4096, keep: int = 64, bits: int = 2, share: float = 0.01
 ) -> bytes:
-    """Return the message of some values."""
     if name == "none":
         return vector(values)
     if name == "float16":
@@ -68,10 +100,9 @@ def encode(
     return ranges + np.packbits([int(bit) for bit in codes]).tobytes()
 
 
-def decompress(
+def _decompress(
     message: bytes, size: int, name: str, chunk: int = 4096, keep: int = 64, bits: int = 2, share: float = 0.01
 ) -> Any:
-    """Return the values that a message stands for."""
     if name == "plain_top_k":
         (count, length), values = _kept(size, share), np.zeros(size, F)
         places = "".join(f"{byte:08b}" for byte in message[4 * count :])

@@ -107,6 +107,7 @@ SYNONYMS: Mapping[str, str] = {
     "huber": "HuberLoss",
     "float32": "fp32 f32",
     "float16": "fp16 f16",
+    "int8": "QSGD",
     "bfloat16": "bf16",
 }
 """What others call the same thing, by our name. A synonym counts only where our name is one of the choices.
@@ -123,7 +124,6 @@ HINTS = {
     "cuda": "gpu_rtx4090",
     "femnist": "leaf",
     "mesh": "complete",
-    "qsgd": "int8",
     "udp": "ideal",
 }
 """What is near in meaning, by folded name, but too vague to be taken without asking."""

@@ -181,7 +181,7 @@ def finish(
                 others[name], scenario = _validate(changed, []), with_validators_in(scenario, name)
         if may_fall_back and ARITHMETIC not in changed.origins and (notice := fall_back(changed, others[name])):
             others[name], its_own = _validate(changed, []), [*its_own, notice]
-        notices += [one.reworded(f"In the baseline {name}, {one}") for one in its_own]
+        notices += [one.reworded(f"In the baseline {name}, {one}") for one in its_own if one not in notices]
     if is_inherited(tree, SHIPPED, ("contracts", "short_deadlines")):
         scenario = _without_idle_lengthening(scenario)
         others = {name: _without_idle_lengthening(other) for name, other in others.items()}
@@ -215,7 +215,7 @@ def _validate(tree: Tree, notices: list[Notice]) -> Scenario:
     tidy_or_refuse(tree)
     find_files(tree)
     seal_samples(tree.value)
-    plain = written_out(tree)
+    plain = written_out(tree, notices)
     notices += write_out_recipe(plain)
     try:
         return with_regression_rate(Scenario.model_validate(with_own_peers(plain)))

@@ -1,4 +1,4 @@
-"""Compression of updates (float16, int8, top-k), with error feedback.
+"""Compression of updates (float16, int8, stochastic rounding, top-k), with error feedback.
 
 Decoding is bitwise reproducible: it consists of single float32 operations in a specified order.
 
@@ -18,6 +18,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.crypto.encoding import canonical_float32
+from simdfl.crypto.hashing import sha256, xof
 from simdfl.errors import UserError
 from simdfl.learning.portable import host_math
 from simdfl.learning.portable.streams import not_portable
@@ -134,6 +135,66 @@ class Int8(Compression):
 
 
 @dataclass(frozen=True)
+class Stochastic(Compression):
+    """Every value in a few bits, rounded up or down at random so that its expectation is exact, as in QSGD.
+
+    It needs no error feedback. The update's own hash seeds the rounding, so a checker gets the same bytes.
+
+    Parameters
+    ----------
+    bits : int
+        Per value, from 2 to 8. They code 2^bits - 1 even levels, from minus to plus a chunk's peak.
+    chunk : int
+        Values that share a scale.
+
+    References
+    ----------
+    Alistarh et al., "QSGD: communication-efficient SGD via gradient quantization and encoding", NeurIPS 2017.
+    """
+
+    bits: int = 3
+    chunk: int = 128
+
+    def __post_init__(self) -> None:
+        require_within("stochastic.bits", self.bits, 2, 8)
+        require_within("stochastic.chunk", self.chunk, 1, 2**24)
+
+    def pack(self, values: np.ndarray) -> bytes:
+        """Return each chunk's largest magnitude, rounded up to bfloat16, and behind them the levels."""
+        size = len(values)
+        peaks = np.abs(in_chunks(values, self.chunk)).max(axis=1).astype(np.float32)
+        scales = ((peaks.view(np.uint32) + 0xFFFF) >> 16).astype("<u2")
+        widths = self._widths(scales, size)
+        exact_levels = values / np.where(widths > 0, widths, 1.0)
+        draws = xof("simdfl/stochastic", sha256(canonical_float32(values)), size=2 * size)
+        offsets = (np.frombuffer(draws, dtype="<u2") + 0.5) / 2**16
+        codes = np.floor(exact_levels + offsets) + self._top
+        return scales.tobytes() + to_bits(codes.astype(np.uint32), self.bits)
+
+    def unpack(self, content: bytes, size: int) -> np.ndarray:
+        """Return every level times its width."""
+        scales = np.frombuffer(content, dtype="<u2", count=-(-size // self.chunk))
+        codes = from_bits(content[scales.nbytes :], self.bits, size)
+        levels = codes.astype(np.float64) - self._top
+        with np.errstate(over="ignore", invalid="ignore"):  # a Byzantine peer can send any scales
+            return (levels * self._widths(scales, size)).astype(np.float32)
+
+    def size_bytes(self, size: int) -> int:
+        """Return `bits` a value, and two bytes a chunk."""
+        return 2 * -(-size // self.chunk) + -(-size * self.bits // 8)
+
+    @property
+    def _top(self) -> int:
+        """The highest level; the lowest is its negative."""
+        return (1 << (self.bits - 1)) - 1
+
+    def _widths(self, scales: np.ndarray, size: int) -> np.ndarray:
+        """Return the distance between the levels of each value, (size,) float64."""
+        by_chunk = from_bfloat16(scales).astype(np.float64) / self._top
+        return by_chunk[np.arange(size) // self.chunk]
+
+
+@dataclass(frozen=True)
 class TopK(Compression):
     """Top-k sparsification by chunk, with quantised values.
 
@@ -206,7 +267,7 @@ class TopK(Compression):
 
     def _range(self, ends: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         """Return where the lowest level of each chunk begins, and how wide its levels are, each (chunks, 1)."""
-        low, high = (ends.astype(np.uint32) << 16).view(np.float32).T
+        low, high = from_bfloat16(ends).T
         return low[:, None], ((high - low) / np.float32(self._levels))[:, None]
 
 
@@ -258,13 +319,16 @@ def _index_bits(size: int) -> int:
     return max(1, (size - 1).bit_length())
 
 
-COMPRESSIONS: dict[str, Callable[..., Compression]] = {
+PORTABLE: dict[str, Callable[..., Compression]] = {
     "none": Whole,
     "float16": Float16,
     "int8": Int8,
+    "stochastic": Stochastic,
     "top_k": TopK,
     "plain_top_k": PlainTopK,
 }
+"""The shipped compressions, whose bits are the same on every machine."""
+COMPRESSIONS = dict(PORTABLE)
 
 
 @dataclass(frozen=True)
@@ -354,8 +418,8 @@ def make_packing(section: Any, size: int, is_portable: bool = False) -> Packing:
         raise UserError(
             "learning.compression.error_feedback: nothing is left out without a compression; remove it"
         )
-    if is_portable and type(compression) not in (Whole, Float16, Int8, TopK, PlainTopK):
-        raise not_portable(f"the compression {section.name}", "choose none, float16, int8, top_k or plain_top_k")
+    if is_portable and type(compression) not in PORTABLE.values():
+        raise not_portable(f"the compression {section.name}", f"choose one of {', '.join(PORTABLE)}")
     return Packing(compression, section.feedback, size, is_portable)
 
 
@@ -408,6 +472,11 @@ def length_of(values: np.ndarray, is_portable: bool = False) -> np.float32:
 def as_bfloat16(values: np.ndarray) -> np.ndarray:
     """Return the upper halves of float32 values."""
     return (np.ascontiguousarray(values, dtype=np.float32).view(np.uint32) >> 16).astype("<u2")
+
+
+def from_bfloat16(halves: np.ndarray) -> np.ndarray:
+    """Return the float32 values that have these upper halves."""
+    return (halves.astype(np.uint32) << 16).view(np.float32)
 
 
 def to_bits(codes: np.ndarray, width: int) -> bytes:

@@ -27,7 +27,7 @@ ALWAYS_PORTABLE = {
     "optimiser.schedule": "constant cosine step milestones warm_up table",
     "local_steps.optimiser": "sgd momentum adam adamw",
     "local_steps.optimiser.schedule": "constant cosine step milestones warm_up table",
-    "compression": "none float16 int8 top_k plain_top_k",
+    "compression": "none float16 int8 stochastic top_k plain_top_k",
 }
 """By part of ``learning``, the names that ``portable`` never refuses."""
 

@@ -62,6 +62,32 @@ def test_int8_is_exact_to_half_a_level():
     assert (np.abs(arrived - sent) <= half_levels * 1.001).all()
 
 
+@pytest.mark.parametrize("bits", [2, 3, 8])
+@pytest.mark.parametrize("scale", [1.0, 1e-42, 0.0])
+def test_stochastic_rounds_to_a_neighbouring_level_and_follows_the_published_format(bits, scale):
+    sent, made = update(300) * np.float32(scale), packing("stochastic", 300, bits=bits)
+    sent[::7] = 0
+    content, _ = made.pack(sent)
+    arrived = made.unpack(content)
+    width = max(np.abs(sent).max() * (1 + 2**-7), 1e-40) / (2 ** (bits - 1) - 1)
+    assert (np.abs(arrived - sent) <= width).all()
+    assert not arrived[::7].any()
+    assert content == updates.encode(sent, "stochastic", bits=bits)
+    with np.errstate(all="ignore"):
+        for message in (content, np.random.default_rng(bits).bytes(len(content))):
+            assert np.array_equal(made.unpack(message), updates.decompress(message, 300, "stochastic", bits=bits))
+
+
+def test_stochastic_has_no_bias_and_the_variance_of_a_coin():
+    """With the peak 1 and three bits, a level is a third wide. The last value reseeds the rounding."""
+    sent, made, draws = np.linspace(-1, 1, 128, dtype=np.float32), packing("stochastic", 129), 2000
+    arrived = np.stack([made.unpack(made.pack(np.append(sent, np.float32(seed)))[0]) for seed in range(draws)])
+    up = (3 * sent.astype(float)) % 1
+    variance = up * (1 - up) / 9
+    assert (np.abs(arrived[:, :128].mean(axis=0) - sent) <= 4.5 * np.sqrt(variance / draws) + 1e-5).all()
+    assert arrived[:, :128].var(axis=0).mean() == pytest.approx(variance.mean(), rel=0.02)
+
+
 def test_top_k_sends_the_largest_of_each_chunk_and_their_signs():
     sent = np.array([0.1, -8.0, 3.0, 0.2, 5.0, -0.1, 0.3, -6.0], dtype=np.float32)
     made = packing("top_k", 8, chunk=4, keep=2, bits=8)
@@ -110,6 +136,9 @@ def test_numbers_that_are_none_become_zeros(name):
         ("top_k", {"chunk": 8, "keep": 9}),
         ("top_k", {"bits": 9}),
         ("int8", {"chunk": 0}),
+        ("stochastic", {"bits": 1}),
+        ("stochastic", {"bits": 9}),
+        ("stochastic", {"chunk": 0}),
     ],
 )
 def test_impossible_numbers_are_refused(name, params):

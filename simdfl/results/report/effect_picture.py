@@ -13,7 +13,7 @@ from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import SHARES, measure_of
-from simdfl.results.report.drawing import Picture, line_look
+from simdfl.results.report.drawing import PHONE_INCHES, Picture, line_look
 from simdfl.results.report.fitting import wrapped
 from simdfl.results.report.sweep_axes import DODGE, scale_numbers
 from simdfl.results.sweeps.design import Design
@@ -23,7 +23,7 @@ from simdfl.results.sweeps.facets import Layout, layout_of
 from simdfl.results.sweeps.point_labels import short_names
 from simdfl.support.formatting import number
 
-PHONE_INCHES, PANEL_INCHES, ROW_INCHES, CHARACTER_INCHES = 3.7, 2.2, 0.21, 0.085
+PANEL_INCHES, ROW_INCHES, CHARACTER_INCHES = 2.2, 0.21, 0.085
 LOGARITHMIC = 20.0
 """Values that span more than this factor stand on a logarithmic axis."""
 

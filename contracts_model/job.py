@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from contracts_model.absence.grace import Grace
+from contracts_model.absence.patience import Patience
 from contracts_model.absence.pause import Pause
 from contracts_model.absence.penalise import Penalise
 from contracts_model.beacon import Beacon
@@ -82,7 +83,8 @@ class Job(Deployment):
         registry.ledger = beacon.ledger = ledger
         registry.court = ledger.court = court
         contracts = (registry, beacon, ledger, court)
-        pausing = Grace if self.terms.grace_percent else Pause
+        graceful = Patience if self.terms.has_patience else Grace
+        pausing = graceful if self.terms.grace_percent else Pause
         absence = pausing(ledger) if self.terms.pause_s else Penalise(ledger)
         registry.absence = beacon.absence = ledger.absence = court.absence = absence
         if not self.terms.contribution_percent:

@@ -24,7 +24,7 @@ from contracts_model.formats import mask_bytes
 from contracts_model.registry import Registry
 from contracts_model.runtime import Context, Contract, Logged, external, linked, require
 from contracts_model.storage import Machine, Mapping, PeerSet, PeerSets, Variable, mask_of, members
-from contracts_model.terms import ENDED, PATIENCE, Finding, Phase, Terms
+from contracts_model.terms import ENDED, LATE_FACTOR, Finding, Phase, Terms
 from contracts_model.treasury import Treasury
 
 ADVANCE_GAS, LOCK_GAS, OPENING_GAS, DRAW_GAS = 50_000, 70_000, 100_000, 5_000
@@ -48,17 +48,26 @@ class Clock(NamedTuple):
     workers: int = 0
     """Number of peers that act in this phase."""
     silent: int = 0
-    """Number of them that had not revealed by the deadline; in SUM, the most endorsements of one header."""
+    """Number of them that had not revealed by the deadline."""
     liars: int = 0
     """The current bound b on the number of Byzantine peers."""
 
+    @property
+    def leading_votes(self) -> int:
+        """In SUM, the most endorsements that one header has; they use the bits that REVEAL has for `silent`."""
+        return self.silent
+
+    def with_leading_votes(self, votes: int) -> Clock:
+        """Return the clock of a SUM in which one header has that many endorsements, and none has more."""
+        return self._replace(silent=votes)
+
     def is_late(self, took_s: int) -> bool:
-        """Return whether a commitment took over half of the phase, and over ``PATIENCE`` times the pace.
+        """Return whether a commitment took over half of the phase, and over ``LATE_FACTOR`` times the pace.
 
         Reveals have no such rule. Honest peers may wait half of that phase for gradients, and an attacker could
         make them late by stuffing a few blocks.
         """
-        return 2 * took_s > self.deadline_s - self.began_s and took_s > PATIENCE * self.pace_s
+        return 2 * took_s > self.deadline_s - self.began_s and took_s > LATE_FACTOR * self.pace_s
 
     def is_majority(self, peers: int) -> bool:
         """Return whether a number of peers is over half of those that act in this phase, and over b."""
@@ -101,6 +110,7 @@ class StepLedger(Contract):
     endorsements = Mapping(keys=2)  # step, digest of a header -> votes
     summed = Variable()  # the last round whose sum was accepted
     locked_s = Variable()  # in a job with a grace: the time of the last lock
+    patience_ms = Variable()  # in a job with a grace: how long COMMIT and REVEAL wait at least for a gradient
     absence: Absence
     court: _Court
 
@@ -286,6 +296,20 @@ class StepLedger(Contract):
         self._note_work(peer, step, 0)
         self.log(ctx, "Probed", step=step, peer=peer, root=root)
 
+    @external
+    def defer_checks(self, ctx: Context, step: Uint) -> None:
+        """Declare, before one acts in a step, that one's due checks are not done; substitutes then make them.
+
+        With a grace, that is allowed only in a step that is slow anyway. Otherwise Byzantine peers could shift
+        their checks to honest ones, and so slow the job down at no cost.
+        """
+        clock = self.clock
+        require(clock.phase == Phase.COMMIT and step == clock.round - 1, "not in the commit phase of this step")
+        require(ctx.timestamp_s >= clock.began_s + self.terms.deferring_from_s, "there is still time to check")
+        peer = self.registry.member(ctx)
+        require(peer in self.awaited, "not at work, or it has acted already")
+        self.log(ctx, "ChecksDeferred", step=step, peer=peer)
+
     def _end_commit_if_complete(self, ctx: Context) -> None:
         if not self.awaited.mask():
             self._end_commit(ctx)
@@ -333,18 +357,21 @@ class StepLedger(Contract):
         if roster.at_work.bit_count() < self.terms.fewest(roster.liars):
             self._abort(ctx, "the liars that may be left could be half of the contributors")
             return
-        at_work = at_work & ~roster.banned if output else roster.at_work  # b does not count the banned either
-        acted, validators = at_work & ~silent, self.validators.mask()
-        contributors = acted & ~validators if output else 0
-        committers = contributors | self.probes.mask() & ~roster.banned
-        dealers = self.beacon.lock(ctx, output, acted, at_work, roster.liars)
+        is_first_lock = output == 0
+        active = roster.at_work if is_first_lock else at_work & ~roster.banned  # nor does b count the banned
+        acted = active & ~silent
+        validators = self.validators.mask()
+        contributors = 0 if is_first_lock else acted & ~validators
+        on_probation = self.probes.mask() & ~roster.banned
+        committers = contributors | on_probation
+        dealers = self.beacon.lock(ctx, output, acted, active, roster.liars)
         if dealers.bit_count() <= roster.liars:
             self._abort(ctx, "only liars may be left to open secrets")
             return
         self.seated[self._place(output)].write(roster.seated)
         self.contributors.write(contributors)
         self.probes.write(0)
-        if output:
+        if not is_first_lock:
             self.makers[self._place(output - 1)].write(committers)
         self.at_work.write(roster.at_work)
         self.log(
@@ -382,16 +409,16 @@ class StepLedger(Contract):
         require(peer in self.awaited, "not an owner, or it has voted")
         self.awaited.discard(peer)
         self.log(ctx, "Endorsed", step=step, peer=peer, header=header)
-        most = clock.silent
+        leading_votes = clock.leading_votes
         if header != OBJECTION:
             votes = self.endorsements[step, header] + 1
             self.endorsements[step, header] = votes
-            most = max(most, votes)
-        if clock.is_majority(most):
+            leading_votes = max(leading_votes, votes)
+        if clock.is_majority(leading_votes):
             self.summed = clock.round
             self._end_sum(ctx, header)
-        elif clock.is_majority(most + self.awaited.mask().bit_count()):
-            self.clock = clock._replace(silent=most)
+        elif clock.is_majority(leading_votes + self.awaited.mask().bit_count()):
+            self.clock = clock.with_leading_votes(leading_votes)
             if self.terms.grace_percent:
                 self.absence.after_act(ctx)
         else:
@@ -401,7 +428,7 @@ class StepLedger(Contract):
         self.log(ctx, "Summed", step=self.clock.round - 1, header=header)
         self._enter(ctx, Phase.REVEAL, self.terms.reveal_s, workers=self.beacon.closed(), silent=0)
 
-    def _is_summed(self, clock: Clock) -> bool:
+    def is_summed(self, clock: Clock) -> bool:
         """Return whether this step's sum was accepted, which REVEAL cannot undo."""
         return bool(self.terms.sum_s and self.summed == clock.round)
 
@@ -411,7 +438,7 @@ class StepLedger(Contract):
     def after_opening(self, ctx: Context, missing: int, left: int) -> None:
         """Count the missing gradients reported with a reveal (called by the beacon)."""
         clock = self.clock
-        doubted = missing & self.contributors.mask() if missing and not self._is_summed(clock) else 0
+        doubted = missing & self.contributors.mask() if missing and not self.is_summed(clock) else 0
         for contributor in members(doubted):
             self.missed_by[clock.round, contributor] += 1
             self.doubted.add(contributor)
@@ -442,9 +469,10 @@ class StepLedger(Contract):
     def _open_step(self, ctx: Context) -> None:
         randomness = self.beacon.finish(ctx)
         clock = self.clock
-        step, at_work = clock.round, self.at_work.mask()
+        step = clock.round
         if step:
             self._count_gradients(ctx, clock)
+        at_work = self.at_work.mask()  # only now, as a skipped update can bring peers back
         draws = self._draw(ctx, clock, randomness, at_work) if step else []
         validators, banned = mask_of(draw.validator for draw in draws), self.registry.banned_peers()
         self.validators.write(validators)
@@ -478,14 +506,13 @@ class StepLedger(Contract):
         """
         contributors, openers = self.contributors.mask(), clock.workers - clock.silent
         unseen = self.unavailable(clock, openers)
-        can_tell = clock.is_majority(openers) or self._is_summed(clock)
+        can_tell = clock.is_majority(openers) or self.is_summed(clock)
         counted = contributors & ~unseen if can_tell else 0
         if counted.bit_count() <= 2 * clock.liars:
             counted = 0
         self.log(ctx, "Counted", step=clock.round - 1, counted=mask_bytes(counted))
-        if unseen and can_tell:
-            self._rest(ctx, unseen, "its gradient did not arrive")
-            self.absence.undelivered(unseen)
+        if suspended := self.absence.at_count(counted, unseen if can_tell else 0):
+            self._rest(ctx, suspended, "its gradient did not arrive")
 
     def unavailable(self, clock: Clock, reports: int) -> int:
         """Return whose gradients too many peers lack, if a majority of `reports` dealers reveal."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import IntEnum
 
-PATIENCE = 3
+LATE_FACTOR = 3
 """A commitment is not late within this multiple of the time that the first 2b + 1 peers took."""
+PATIENCE = LATE_FACTOR  # its name up to release 0.8.0
 
 
 class Phase(IntEnum):
@@ -110,6 +111,9 @@ class Terms:
         and at least some seconds. With 0 %, it waits until its deadline (:mod:`contracts_model.absence.grace`).
     work_s : int
         The declared time of a peer's gradient and checks in one step, which COMMIT's grace allows for.
+    has_patience : bool
+        Whether a skipped update lengthens the graces (:mod:`contracts_model.absence.patience`). It is false only
+        in the audit of a run of release 0.8.0, and the contracts in Vyper always have the patience.
     """
 
     run: bytes
@@ -147,6 +151,7 @@ class Terms:
     grace_percent: int = 0
     least_grace_s: int = 0
     work_s: int = 0
+    has_patience: bool = True
 
     @property
     def n_peers(self) -> int:
@@ -172,6 +177,16 @@ class Terms:
     def grace_s(self, took_s: int) -> int:
         """Return how long the other peers get after a quorum that took `took_s`."""
         return max(self.least_grace_s, took_s * self.grace_percent // 100)
+
+    @property
+    def deferring_from_s(self) -> int:
+        """How old a COMMIT must be before a checker can defer its checks."""
+        return self.commit_s // 4 if self.grace_percent else 0
+
+    @property
+    def most_patience_s(self) -> int:
+        """The highest patience: a quarter of the pause, but enough for a peer that meets the deadlines."""
+        return max(self.pause_s // 4, self.commit_s, self.reveal_s)
 
     @property
     def most_absent(self) -> int:

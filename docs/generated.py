@@ -65,7 +65,8 @@ SCENARIOS = Path(__file__).parents[1] / "scenarios"
 CONTRACTS = {"registry": Registry, "beacon": Beacon, "ledger": StepLedger, "court": Court, "treasury": Treasury}
 CONTRACT_PARAMETERS = {
     "simdfl.scenario.contract_terms": ("WINDOW_STEPS", "USUAL_S"),
-    "contracts_model.terms": ("PATIENCE",),
+    "contracts_model.terms": ("LATE_FACTOR",),
+    "contracts_model.absence.patience": ("FORGETTING",),
     "contracts_model.registry": ("SECRET_SHARE",),
     "contracts_model.beacon": ("MOST_CHANCES",),
     "contracts_model.court": ("HEARINGS",),

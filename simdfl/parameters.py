@@ -15,6 +15,9 @@ WAITING_SHARE = 0.5
 """Fraction of a phase that peers wait for others at most; the rest is reserved for their own transactions."""
 STAGE_S = 1.0
 """With a grace, the least time that an owner waits beyond the quorum of each stage of the phase SUM."""
+LINK_ALLOWANCE = 4.0
+"""With a grace, an exchange waits for its last messages this many times as long as its quorum has needed. Links
+differ far more than devices, and leaving one out costs its peer's data for many steps, or a fallback."""
 TICK_S = 1.0
 """Resolution of block timestamps."""
 

@@ -2,7 +2,8 @@
 
 :mod:`~contracts_model.absence.penalise` ends every phase on time, and fines or ejects the absent.
 :mod:`~contracts_model.absence.pause` waits for a quorum, and takes only rewards;
-:mod:`~contracts_model.absence.grace` is its variant that hardly waits for the rest. A policy is a library: it
+:mod:`~contracts_model.absence.grace` is its variant that hardly waits for the rest, and
+:mod:`~contracts_model.absence.patience` lengthens that wait after a skipped update. A policy is a library: it
 runs inside the contract that asks it, on that contract's storage.
 
 It may import its parent's modules and the standard library.
@@ -66,8 +67,11 @@ class Absence(Protocol):
     def at_lock(self, ctx: Context, silent: int) -> int:
         """Take note of a lock, and return which of the peers that have missed COMMIT are to be suspended."""
 
-    def undelivered(self, peers: int) -> None:
-        """Deal with contributors whose gradients have not arrived, beyond suspending them."""
+    def at_count(self, counted: int, undelivered: int) -> int:
+        """Take note of the included gradients, and return which of the `undelivered` ones cost a suspension.
+
+        None is `counted` if the update is skipped.
+        """
 
     def reward(self, peer: int, earned_wei: int) -> int:
         """Return what a peer that withdraws gets of its step rewards."""

@@ -49,14 +49,21 @@ class Grace(Pause):
         if clock.phase == Phase.SUM:
             return now_s + terms.grace_s(took_s)
         if clock.phase == Phase.REVEAL:  # gradients have had their grace off chain, and a secret is ready at once
-            return now_s + terms.least_grace_s if self.has_quorum(clock) else clock.deadline_s
+            if not self.has_quorum(clock):
+                return clock.deadline_s
+            return max(now_s + terms.least_grace_s, self._earliest_end_s(clock))
         # Checks begin with the last commitment, so fast peers get ahead. That must not shorten the others' time.
         begins_s = max(now_s, int(ledger.locked_s) + terms.work_s)
         if self.has_quorum(clock):
-            return begins_s + terms.grace_s(max(took_s, terms.work_s))
+            grace_s = terms.grace_s(max(took_s, terms.work_s))
+            return max(begins_s + grace_s, self._earliest_end_s(clock))
         # The quorum may need Byzantine peers now. A pause recalls the suspended ones, so it begins early.
         can_recall = self._registry.seated_peers() & ~ledger.at_work.mask()
         return begins_s + terms.least_grace_s + terms.work_s if can_recall else clock.deadline_s
+
+    def _earliest_end_s(self, clock: Clock) -> int:
+        """Return the time before which no grace of COMMIT or REVEAL ends: there is none without a patience."""
+        return 0
 
     def _has_reports(self, clock: Clock) -> bool:
         """Accept a majority that lacks at most b dealers, even if these could save the update.
@@ -86,7 +93,13 @@ class Grace(Pause):
         remaining = registry.seated_peers() & ~registry.resting.mask() & ~peers
         return remaining.bit_count() >= self._terms.self_sufficient(self._ledger.clock.liars)
 
-    def undelivered(self, peers: int) -> None:
+    def at_count(self, counted: int, undelivered: int) -> int:
+        """Return all of them, for longer than usual."""
+        if undelivered:
+            self._strike(undelivered)
+        return undelivered
+
+    def _strike(self, peers: int) -> None:
         """Keep each of them out for twice as long as the last time, beginning with two dispute windows.
 
         If they are more than b, some are honest and the network is to blame.

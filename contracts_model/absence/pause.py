@@ -47,8 +47,9 @@ class Pause:
         """Return all of them."""
         return silent
 
-    def undelivered(self, peers: int) -> None:
-        """Do nothing more."""
+    def at_count(self, counted: int, undelivered: int) -> int:
+        """Return all of them."""
+        return undelivered
 
     def keep_seat(self, peer: int) -> None:
         """End a suspension at the next lock; once in a dispute window, as each new one may cost a deadline."""

@@ -36,8 +36,9 @@ class Penalise:
         """Return all of them."""
         return silent
 
-    def undelivered(self, peers: int) -> None:
-        """Do nothing more."""
+    def at_count(self, counted: int, undelivered: int) -> int:
+        """Return all of them."""
+        return undelivered
 
     def keep_seat(self, peer: int) -> None:
         """Spare a peer that ejection. Nobody waits for a suspended peer, so the adversary can make it lag."""

@@ -47,6 +47,8 @@ class ChainHistory:
         self.roots: dict[int, dict[int, bytes]] = defaultdict(dict)
         self.posted: dict[int, dict[int, bytes]] = {}
         self.counted: dict[int, list[int]] = {}
+        self.skipped: list[int] = []
+        """The steps without an update."""
         self.owners: dict[int, list[int]] = {}
         """By step with a phase SUM, the peers that add up one partition each."""
         self.endorsed: dict[int, dict[int, bytes]] = defaultdict(dict)
@@ -58,6 +60,8 @@ class ChainHistory:
         self.at_work: dict[int, list[int]] = {}
         self.draws: dict[int, list[Draw]] = {}
         self.expected: dict[int, list[int]] = {}
+        self.suspended: dict[int, set[int]] = {}
+        """By step, the members of the active set that were not at work when it opened."""
         self.dealers: dict[int, list[int]] = {}
         self.makers: dict[int, list[int]] = {}
         self.secrets: dict[int, dict[int, int]] = defaultdict(dict)
@@ -75,6 +79,8 @@ class ChainHistory:
         """By output and dealer, the calldata that proved a dealing."""
         self.attested: dict[tuple[int, int], int] = {}
         """By step and validator, its attestation."""
+        self.deferred: dict[int, set[int]] = defaultdict(set)
+        """By step, who has declared that its due checks were not done when it acted."""
         self.cases: dict[int, dict[str, Any]] = {}
         self.open_cases: dict[int, dict[str, Any]] = {}
         """The disputes that are not closed yet."""
@@ -221,6 +227,9 @@ class ChainHistory:
     def _on_attested(self, fields: dict[str, Any]) -> None:
         self.attested[fields["step"], fields["validator"]] = fields["finding"]
 
+    def _on_checksdeferred(self, fields: dict[str, Any]) -> None:
+        self.deferred[fields["step"]].add(fields["peer"])
+
     def _on_stateagreed(self, fields: dict[str, Any]) -> None:
         self.states[fields["step"]] = fields["state"]
 
@@ -244,6 +253,8 @@ class ChainHistory:
 
     def _on_counted(self, fields: dict[str, Any]) -> None:
         self.counted[fields["step"]] = read_mask(fields["counted"])
+        if not self.counted[fields["step"]]:
+            self.skipped.append(fields["step"])
 
     def _on_stepopened(self, fields: dict[str, Any]) -> None:
         step = fields["step"]
@@ -252,6 +263,7 @@ class ChainHistory:
         self.draws[step] = read_draws(fields["draws"])
         validators = {draw.validator for draw in self.draws[step]}
         self.expected[step] = [peer for peer in self.at_work[step] if peer not in validators]
+        self.suspended[step] = self.seated.difference(self.at_work[step])
 
     def _on_paused(self, fields: dict[str, Any]) -> None:
         if recalled := read_mask(fields["peers"]):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any
 
+from contracts_model.absence.patience import MS
 from contracts_model.court import Kind
 from contracts_model.deployment import Deployment
 from contracts_model.storage import mask_of, members
@@ -52,6 +53,9 @@ class ContractStorage:
     def has_quorum(self) -> bool:
         ledger = self._contracts["ledger"]
         return bool(ledger.absence.has_quorum(ledger.clock))
+
+    def patience_s(self) -> int:
+        return int(self._contracts["ledger"].patience_ms) // MS
 
     def beacon_keys(self, peers: Sequence[int]) -> list[bytes]:
         return list(self._contracts["registry"].keys_of(mask_of(peers)))

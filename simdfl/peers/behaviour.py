@@ -139,6 +139,8 @@ class Turn:
         Whom a peer exchanges vectors with; without it, the whole roster but itself.
     slot : tuple, optional
         Which vector is meant, where peers send several in a step: its topic, and its position in the message.
+    skipped : sequence of int
+        The earlier steps whose updates a verified job has skipped, ascending.
     """
 
     step: int
@@ -151,6 +153,7 @@ class Turn:
     vector_of: Callable[[int], np.ndarray] | None = None
     neighbours_of: Callable[[int], Sequence[int]] | None = None
     slot: tuple[str, int] | None = None
+    skipped: Sequence[int] = ()
 
     def own_gradient(self, poison: Poison | None = None) -> np.ndarray:
         """Return this peer's correct gradient (d,), on a poisoned batch if asked."""
@@ -283,6 +286,10 @@ class Behaviour:
     def serves_gradient(self, step: int, asker: int) -> bool:
         """Return whether to answer a peer's request for a gradient of a step, in the protocol ``verified``."""
         return True
+
+    def floods_requests(self, turn: Turn) -> Sequence[int]:
+        """Return whom to keep busy in this step with requests for gradients and weights, in ``verified``."""
+        return ()
 
     def aggregate_for(self, turn: Turn, receiver: int, value: np.ndarray) -> np.ndarray:
         """Return the aggregated partition (d_part,) to send to this peer, given the committed one."""

@@ -173,6 +173,9 @@ class Storage(Protocol):
     def has_quorum(self) -> bool:
         """Return whether the present phase will end at its deadline."""
 
+    def patience_s(self) -> int:
+        """Return how long a job with a grace now waits at least for a missing gradient."""
+
     # ---- only with a sidechain: read there
 
     def deciders(self) -> int:

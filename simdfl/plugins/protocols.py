@@ -74,6 +74,7 @@ OF_STAKES = frozenset(
         "acts_late",
         "sends_commitment",
         "serves_gradient",
+        "floods_requests",
         "plants",
         "shows",
         "claims_unshown",

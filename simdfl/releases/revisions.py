@@ -41,6 +41,9 @@ AS_IN_TORCH = "0.8.0.dev2"
 AS_YIELDED = "0.8.0.dev3"
 """The revision from which a data set is what its library yields, and each of its parts has draws of its own."""
 
+PROGRESS = "0.9.0.dev1"
+"""The revision from which a job with a grace always makes progress, and slow checkers get substitutes."""
+
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
     _OF_FIRST,
@@ -79,6 +82,7 @@ _OF_TORCH = replace(
     calibrates_by_content=True,
 )
 _OF_YIELDED = replace(_OF_TORCH, reads_as_yielded=True)
+_OF_PROGRESS = replace(_OF_YIELDED, has_patience=True)
 RULEBOOKS: Mapping[str, Rulebook] = {
     FIRST: _OF_FIRST,
     AS_LIBRARIES_DO: _OF_LIBRARIES,
@@ -88,6 +92,7 @@ RULEBOOKS: Mapping[str, Rulebook] = {
     EXACT_ROLLBACKS: _OF_EXACT_ROLLBACKS,
     AS_IN_TORCH: _OF_TORCH,
     AS_YIELDED: _OF_YIELDED,
+    PROGRESS: _OF_PROGRESS,
 }
 """The behaviours of each revision of the rules, oldest first. A released record never changes."""
 
@@ -384,6 +389,16 @@ CORRECTIONS: tuple[Correction, ...] = (
         AS_YIELDED,
         "data sets, samplers and folders are read as their library yields them, each part with draws of its own",
         lambda scenario: "file" in scenario.learning.dataset.params or ":" in scenario.learning.dataset.name,
+    ),
+    Correction(
+        PROGRESS,
+        "a grace allows for slow links, and grows after a skipped update",
+        lambda scenario: scenario.protocol.name == "verified" and bool(scenario.contracts.grace_percent),
+    ),
+    Correction(
+        PROGRESS,
+        "a check that was not made counts neither against a substitute nor in detection_probability",
+        lambda scenario: scenario.protocol.name == "verified" and bool(scenario.protocol.checks),
     ),
     Correction(
         "0.9.0.dev2",

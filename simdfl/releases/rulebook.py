@@ -65,6 +65,8 @@ class Rulebook:
 
     exact_rollbacks: bool = False
     """With checkers and rollbacks, disputes are tallied, and only the steps from an invalid one on are undone."""
+    has_patience: bool = False
+    """In a job with a grace, a skipped update lengthens the wait for slow peers, and ends all suspensions."""
 
     # ---- scenarios
 

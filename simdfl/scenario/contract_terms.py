@@ -331,6 +331,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             rollback_steps=settling_steps,
             checks=checks,
             exact_rollbacks=exact_rollbacks,
+            has_patience=in_force().has_patience,
             **longest_s,
             **grace_terms(settings),
             **beacon_terms(settings, len(members)),

@@ -22,18 +22,18 @@ def test_the_page_says_what_the_table_says():
 
 def test_no_kept_run_is_unsafe_or_slower_than_its_bound():
     assert not KEPT[["honest_banned", "invalid_gradients_kept"]].any(axis=None)
-    assert (KEPT[["pace_s", "step_s"]].max(axis="columns") <= KEPT["worst_step_s"]).all()
+    assert (KEPT[["pace_s", "update_s"]].max(axis="columns") <= KEPT["worst_step_s"]).all()
 
 
-def test_a_slowdown_is_the_worst_over_the_seeds_of_each_against_its_own_calm_run():
-    rows = [(pace.CALM, 1, 10.0), (pace.CALM, 2, 20.0), ("slow", 1, 30.0), ("slow", 2, 40.0)]
-    table = pd.DataFrame(rows, columns=["case", "seed", "pace_s"]).assign(grace_percent=25)
-    assert list(pace.slowdowns(table)[25]) == [1.0, 3.0]
+def test_the_pace_is_the_time_after_the_warm_up_for_each_applied_update():
+    steps = {"first_finished_s": [5, 10, 30, 70, 100], "updates_used": [9, 0, 9, 0, 9]}
+    row = pace.measured({"steps": steps, "figures": dict.fromkeys(pace.FIGURES)})
+    assert (row["pace_s"], row["skipped_share"]) == (45, pytest.approx(1 / 3))
 
 
 @pytest.mark.slow
 def test_the_worst_case_ends_as_the_kept_one():
-    with_grace = KEPT[KEPT["grace_percent"] > 0]
+    with_grace = KEPT[KEPT["job"] != "no grace"]
     kept = with_grace.loc[with_grace["pace_s"].idxmax()]
-    point = pace.Point(kept["case"], int(kept["grace_percent"]), int(kept["seed"]))
-    assert run_one(point.scenario())["figures"]["step_s"] == pytest.approx(kept["step_s"], rel=0.01)
+    point = pace.Point(kept["case"], kept["job"], int(kept["seed"]))
+    assert run_one(point.scenario())["figures"]["update_s"] == pytest.approx(kept["update_s"], rel=0.01)

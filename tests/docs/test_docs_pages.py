@@ -83,7 +83,7 @@ def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated
     cited = set(re.findall(r"`([A-Z][A-Z_]+)`", pages))
     assert "SPARE_BLOCKS" in cited
     assert cited <= set(rows)
-    assert [rows[name][0] for name in ("WINDOW_STEPS", "PATIENCE")] == ["8", "3"]
+    assert [rows[name][0] for name in ("WINDOW_STEPS", "LATE_FACTOR")] == ["8", "3"]
     assert [rows[name][0] for name in ("STEP_GAS", "BID_BLOCKS", "QUEUE_SHARE")] == ["150,000", "6", "0.125"]
     assert rows["BUSY"][0] == "step: 1.5, epoch: 2.25"
     assert "timestamps" in rows["TICK_S"][1]

@@ -123,6 +123,8 @@ class Play:
             d.call(self.peer(), "registry.keep_seat")
         if self.random.random() < 0.2:
             d.call(self.peer(), "ledger.probe", step, h("probe"))
+        if self.random.random() < 0.1:
+            d.call(self.peer(), "ledger.defer_checks", abs(step + self.random.choice([-1, 0, 0, 0, 1])))
 
     def endorse(self) -> None:
         """Vote on a sum: mostly for the same header, and sometimes out of turn."""

@@ -38,6 +38,7 @@ def play_job() -> list[Measured]:
     job.register(8)
     job.play_step()
     job.do(8, "ledger.probe", 1, h("probe"))
+    job.do(job.awaited[0], "ledger.defer_checks", 1)
     amounts = [100] * 9
     voters = [peer for peer in range(9) if job.job.registry.standing(peer) == Standing.SEATED]
     for peer in voters:

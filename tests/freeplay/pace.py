@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from contracts_model import Event, Phase, Terms, Withheld
 from contracts_model.formats import read_mask
-from contracts_model.terms import PATIENCE
+from contracts_model.terms import LATE_FACTOR
 from tests.freeplay.campaign import Violation
 
 ACTS = ("Committed", "Attested")
@@ -90,4 +90,4 @@ class Pace:
         first = 2 * self.terms.byzantine + 1
         honest_s = stretch.acts_s[first - 1] - stretch.began_s if len(stretch.acts_s) >= first else 0
         allowed_s = stretch.deadline_s - stretch.began_s
-        return end_s - stretch.began_s > max(allowed_s / 2, PATIENCE * honest_s)
+        return end_s - stretch.began_s > max(allowed_s / 2, LATE_FACTOR * honest_s)

@@ -15,11 +15,12 @@ def main(arguments: list[str]) -> int:
     from tests.freeplay.campaign import Player, findings
     from tests.freeplay.folders import folders
     from tests.freeplay.honest import contracts_alone, graceful_contracts, pausing_contracts
+    from tests.freeplay.progress import unequal_world
     from tests.freeplay.worlds import graceful_world, partitioned_world, pausing_world, whole_world
 
     stages = {"contracts": contracts_alone, "worlds": whole_world, "folders": folders}
     stages |= {"pausing_contracts": pausing_contracts, "pausing_worlds": pausing_world}
-    stages["partitioned_worlds"] = partitioned_world
+    stages |= {"partitioned_worlds": partitioned_world, "unequal_worlds": unequal_world}
     stages |= {"graceful_contracts": graceful_contracts, "graceful_worlds": graceful_world}
     parser = argparse.ArgumentParser(description="Let the free player play the seeds from FIRST to LAST - 1.")
     parser.add_argument("where", choices=stages)

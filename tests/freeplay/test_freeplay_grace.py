@@ -1,24 +1,37 @@
 """The free adversary against jobs with a grace."""
 
+from dataclasses import replace
 from functools import partial
 
 import pytest
 
+from simdfl.releases.revisions import RULEBOOKS, RULES
 from tests.freeplay.campaign import search
 from tests.freeplay.clean_model import checked_world
 from tests.freeplay.honest import graceful_contracts
+from tests.freeplay.progress import unequal_world
 from tests.freeplay.worlds import graceful_world
 
 STAGES = pytest.mark.parametrize(
     ("stage", "plays"),
-    [(graceful_contracts, 400), (graceful_world, 30), (partial(checked_world, has_grace=True), 15)],
-    ids=["contracts", "worlds", "checked_worlds"],
+    [
+        (graceful_contracts, 400),
+        (graceful_world, 30),
+        (partial(checked_world, has_grace=True), 15),
+        (unequal_world, 30),
+    ],
+    ids=["contracts", "worlds", "checked_worlds", "unequal_worlds"],
 )
 
 
 @STAGES
 def test_a_few_free_plays_find_nothing(stage, plays):
     assert (finding := search(stage, range(plays // 10))) is None, str(finding)
+
+
+def test_without_the_patience_a_play_skips_too_many_updates(monkeypatch):
+    monkeypatch.setitem(RULEBOOKS, RULES, replace(RULEBOOKS[RULES], has_patience=False))
+    assert search(unequal_world, range(30), most_tries=0).rule == "P1"
 
 
 @pytest.mark.slow

@@ -170,7 +170,115 @@ def each_undelivered_gradient_doubles_the_suspension(make):
 
 
 @play
+def exactly_b_undelivered_gradients_all_get_the_longer_suspension(make):
+    stage = make(**JOB).until_step(0)
+    step_lacking(stage, 6, 7)
+    stage.refuse("cannot return yet", 6, "registry.keep_seat")
+
+
+@play
 def more_than_b_undelivered_gradients_are_the_networks_fault(make):
     stage = make(**JOB).until_step(0)
     step_lacking(stage, 5, 6, 7)
     stage.do(7, "registry.keep_seat")
+
+
+def skip_update(stage):
+    step_lacking(stage, 0, 1, 2, 3)
+
+
+def patience_s(stage):
+    """Let a quorum commit at once, and return how much longer than the least grace the others get."""
+    commit_after(stage, 0, *stage.awaited[:-1])
+    return left_s(stage) - LEAST_S
+
+
+@play
+def each_skip_doubles_the_patience_and_each_update_takes_a_32nd_off(make):
+    stage = make(**JOB).until_step(1)
+    skip_update(stage)
+    assert patience_s(stage) == 2 * WORK_S
+    skip_update(stage)
+    assert patience_s(stage) == 4 * WORK_S
+    for expected_s in (77, 75, 72):  # 80 s times 31/32, in milliseconds: 77.5, 75.08 and 72.73
+        step_lacking(stage)
+        assert patience_s(stage) == expected_s
+
+
+@play
+def a_skip_ends_all_suspensions_and_begins_none(make):
+    stage = make(**JOB).until_step(0)
+    step_lacking(stage, 7)
+    step_lacking(stage)
+    assert stage.awaited == [*range(7)]
+    step_lacking(stage, 0, 1, 2)
+    assert (stage.awaited, len(stage.events("Rests"))) == ([*range(8)], 1)
+    step_lacking(stage)
+    assert stage.awaited == [*range(8)]
+
+
+@play
+def reveal_has_the_patience_while_a_gradient_may_be_on_its_way(make):
+    stage = make(**JOB).until_step(1)
+    skip_update(stage)
+    stage.until_opening().reveal(*range(6))
+    assert left_s(stage) == 2 * WORK_S + LEAST_S
+
+
+@play
+def a_late_secret_gains_no_patience_after_an_accepted_sum(make):
+    stage = make(**JOB, sum_s=PHASE_S).until_step(0)
+    for header, lacking in ((bytes(32), (0, 1, 2, 3)), (h("sum"), ())):
+        stage.commit()
+        for owner in range(5):
+            stage.do(owner, "ledger.endorse", stage.current, header)
+        stage.reveal(*range(8 if lacking else 6), missing=lacking)
+    assert left_s(stage) == LEAST_S
+
+
+@play
+def the_patience_outlasts_the_deadline_of_commit_up_to_a_quarter_of_the_pause(make):
+    stage = make(**JOB).until_step(0)
+    for _ in range(6):
+        skip_update(stage)
+    commit_after(stage, 0, *range(7))
+    assert left_s(stage) == PHASE_S
+    assert "Locked" not in stage.deadline()
+    assert left_s(stage) == PAUSE_S // 4 + LEAST_S - PHASE_S - 1
+    assert "Locked" in stage.deadline()
+
+
+@play
+def the_closing_step_has_no_patience(make):
+    stage = make(**JOB).until_step(1)
+    for _ in range(6):
+        skip_update(stage)
+    stage.commit(*range(7))
+    stage.deadline()
+    assert stage.phase == Phase.DONE
+
+
+@play
+def a_short_pause_does_not_keep_the_patience_below_the_deadlines(make):
+    stage = make(**JOB | {"pause_s": WORK_S}).until_step(1)
+    skip_update(stage)
+    assert patience_s(stage) == 2 * WORK_S
+
+
+@play
+def with_a_grace_checks_can_be_deferred_only_after_a_quarter_of_the_deadline(make):
+    stage = make(**JOB).until_step(1)
+    stage.now += PHASE_S // 4 - 1
+    stage.refuse("still time to check", 0, "ledger.defer_checks", 1)
+    stage.now += 1
+    stage.do(0, "ledger.defer_checks", 1)
+
+
+@play
+def only_an_awaited_peer_can_defer_its_checks(make):
+    stage = make(**JOB | {"grace_percent": 0}).until_step(1)
+    stage.refuse("not in the commit phase", 0, "ledger.defer_checks", 0)
+    stage.do(0, "ledger.defer_checks", 1)
+    assert stage.events("ChecksDeferred") == [{"step": 1, "peer": 0}]
+    stage.commit(0)
+    stage.refuse("acted already", 0, "ledger.defer_checks", 1)

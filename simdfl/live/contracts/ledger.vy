@@ -26,6 +26,7 @@ interface Registry:
     def miss_deadline(peers: uint256, step: uint256, reason: bytes32): nonpayable
     def resting() -> uint256: view
     def strike(peers: uint256, round: uint256): nonpayable
+    def end_suspensions() -> uint256: nonpayable
 
 interface Beacon:
     def open_epoch(epoch: uint256) -> bool: nonpayable
@@ -64,6 +65,10 @@ event Probed:
     step: uint256
     peer: uint256
     root: bytes32
+
+event ChecksDeferred:
+    step: uint256
+    peer: uint256
 
 event StateAgreed:
     step: uint256
@@ -165,7 +170,9 @@ NOT_SHOWN: constant(uint256) = 4
 
 COURT_TAKES: constant(uint256) = 4
 QUARTERS: constant(uint256) = 4
-PATIENCE: constant(uint256) = 3
+LATE_FACTOR: constant(uint256) = 3
+FORGETTING: constant(uint256) = 32
+MS: constant(uint256) = 1000
 ADVANCE_GAS: constant(uint256) = 50_000
 LOCK_GAS: constant(uint256) = 70_000
 OPENING_GAS: constant(uint256) = 100_000
@@ -204,6 +211,7 @@ agreed: uint256
 endorsements: HashMap[uint256, HashMap[bytes32, uint256]]
 summed: uint256
 locked_s: uint256
+patience_ms: uint256
 
 
 @deploy
@@ -425,6 +433,18 @@ def probe(step: uint256, root: bytes32):
     log Probed(step=step, peer=peer, root=root)
 
 
+@external
+def defer_checks(step: uint256):
+    """Declare, before one acts in a step, that one's due checks are not done."""
+    c: Clock = self._clock()
+    assert c.phase == COMMIT and step < c.round and step + 1 == c.round, "not in the commit phase of this step"
+    deferring_from_s: uint256 = TERMS.commit_s // 4 if TERMS.grace_percent != 0 else 0
+    assert block.timestamp >= c.began + deferring_from_s, "there is still time to check"
+    peer: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
+    assert self.awaited & (1 << peer) != 0, "not at work, or it has acted already"
+    log ChecksDeferred(step=step, peer=peer)
+
+
 @internal
 def _end_commit():
     c: Clock = self._clock()
@@ -537,15 +557,17 @@ def endorse(step: uint256, header: bytes32):
     assert self.awaited & (1 << peer) != 0, "not an owner, or it has voted"
     self.awaited &= ~(1 << peer)
     log Endorsed(step=step, peer=peer, header=header)
+    leading_votes: uint256 = c.silent  # SUM keeps them in the bits that REVEAL has for the silent
     if header != empty(bytes32):
         votes: uint256 = self.endorsements[step][header] + 1
         self.endorsements[step][header] = votes
-        c.silent = max(c.silent, votes)  # in SUM, this field holds the most endorsements of one header
+        leading_votes = max(leading_votes, votes)
     half: uint256 = max(c.workers // 2, c.liars)
-    if c.silent > half:
+    if leading_votes > half:
         self.summed = c.round
         self._end_sum(header)
-    elif c.silent + bits.count(self.awaited) > half:
+    elif leading_votes + bits.count(self.awaited) > half:
+        c.silent = leading_votes
         self._set_clock(c)
         if TERMS.grace_percent != 0:
             self._after_act()
@@ -623,10 +645,11 @@ def _open_step():
     randomness: bytes32 = extcall Beacon(BEACON).finish()
     c: Clock = self._clock()
     step: uint256 = c.round
-    at_work: uint256 = self.at_work
-    drawn: DynArray[uint256, 64] = []
     if step != 0:
         self._count_gradients(c)
+    at_work: uint256 = self.at_work  # only now, as a skipped update can bring peers back
+    drawn: DynArray[uint256, 64] = []
+    if step != 0:
         drawn = self._draw(c, randomness, at_work)
     validators: uint256 = 0
     for one: uint256 in drawn:
@@ -657,6 +680,12 @@ def _count_gradients(c: Clock):
     if bits.count(counted & ~unseen) <= 2 * c.liars:
         counted = 0
     log Counted(step=c.round - 1, counted=counted & ~unseen)
+    if TERMS.grace_percent != 0:
+        if counted == 0:
+            self._after_skip()
+            return
+        if self.patience_ms != 0:
+            self.patience_ms = self.patience_ms * (FORGETTING - 1) // FORGETTING
     if unseen != 0:
         self._rest(unseen, NOT_ARRIVED)
         if TERMS.grace_percent != 0 and bits.count(unseen) <= c.liars:
@@ -755,6 +784,8 @@ def advance():
         self._end_sum(empty(bytes32))
     elif TERMS.pause_s != 0 and self._prolongs(c):
         return
+    elif TERMS.grace_percent != 0 and self._is_patient(c):
+        self._move_deadline(self._earliest_end(c))
     elif c.phase == REGISTER:
         self._end_registration()
     elif c.phase == DEAL:
@@ -779,7 +810,7 @@ def _keep_time(old: Clock, peer: uint256, acted: uint256):
             c.pace = max(1, took)
             self._set_clock(c)
         return
-    if 2 * took > c.deadline - c.began and took > PATIENCE * c.pace:
+    if 2 * took > c.deadline - c.began and took > LATE_FACTOR * c.pace:
         late: uint256 = 1 << peer
         if TERMS.shows and self.validators & late != 0:
             late = self._rest_together(peer)  # it may have had to wait for what its suspect must show
@@ -951,10 +982,12 @@ def _grace_end(c: Clock) -> uint256:
     if c.phase == SUM:
         return block.timestamp + self._grace(took)
     if c.phase == REVEAL:
-        return block.timestamp + TERMS.least_grace_s if self._has_quorum(c, 0) else c.deadline
+        if not self._has_quorum(c, 0):
+            return c.deadline
+        return max(block.timestamp + TERMS.least_grace_s, self._earliest_end(c))
     begins: uint256 = max(block.timestamp, self.locked_s + TERMS.work_s)
     if self._has_quorum(c, 0):
-        return begins + self._grace(max(took, TERMS.work_s))
+        return max(begins + self._grace(max(took, TERMS.work_s)), self._earliest_end(c))
     can_recall: bool = staticcall Registry(REGISTRY).seated() & ~self.at_work != 0
     return begins + TERMS.least_grace_s + TERMS.work_s if can_recall else c.deadline
 
@@ -971,6 +1004,37 @@ def _can_spare(silent: uint256) -> bool:
     """Whether the honest peers among the rest can make a quorum alone."""
     remaining: uint256 = staticcall Registry(REGISTRY).seated() & ~(staticcall Registry(REGISTRY).resting()) & ~silent
     return bits.count(remaining) > 3 * self._clock().liars + TERMS.validators
+
+
+# ---- the patience: twin of contracts_model/absence/patience.py
+
+
+@internal
+def _after_skip():
+    """Double the patience, and end all suspensions."""
+    least_ms: uint256 = MS * max(1, TERMS.work_s)
+    most_s: uint256 = max(TERMS.pause_s // 4, max(TERMS.commit_s, TERMS.reveal_s))
+    self.patience_ms = min(2 * max(self.patience_ms, least_ms), MS * most_s)
+    seated: uint256 = extcall Registry(REGISTRY).end_suspensions()
+    self.at_work |= seated
+
+
+@internal
+@view
+def _is_patient(c: Clock) -> bool:
+    """Whether the patience continues a COMMIT beyond its usual deadline."""
+    if c.phase != COMMIT or c.round > TERMS.steps or self.awaited == 0:
+        return False
+    return self._earliest_end(c) >= block.timestamp
+
+
+@internal
+@view
+def _earliest_end(c: Clock) -> uint256:
+    """The end of the patience and of the least grace after it; none after an accepted sum."""
+    if self._is_summed(c.round):
+        return 0
+    return c.began + self.patience_ms // MS + TERMS.least_grace_s
 
 
 # ---- the end

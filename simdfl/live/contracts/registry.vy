@@ -346,6 +346,14 @@ def strike(peers: uint256, round: uint256):
 
 
 @external
+def end_suspensions() -> uint256:
+    """End all suspensions, and return the active set."""
+    assert msg.sender == LEDGER
+    self.resting = 0
+    return self.seated
+
+
+@external
 def keep_seat():
     """Prove liveness: under `pause` to end a suspension, under `penalise` not to be ejected after one."""
     peer: uint256 = self._member(msg.sender)

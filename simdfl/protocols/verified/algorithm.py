@@ -107,7 +107,7 @@ class VerifiedPeer(Member):
     def __init__(self, seat: Seat, chain: object, job: Job, base: object = None) -> None:
         super().__init__(seat, chain, job)
         self.inbox.is_selective = True  # Byzantine peers may send before this peer has started
-        requests = DeviantRequests(self)
+        requests = self.requests = DeviantRequests(self)
         self.beacon = Beacon(self, requests)
         self.preparation = DeviantPreparation(self, self.beacon)
         self.opening = DeviantOpening(self, self.beacon)
@@ -201,6 +201,7 @@ class VerifiedPeer(Member):
         self.keep(record)
         self.beacon.forget()
         self.court.after_step_opened(step)
+        self.requests.begin_step(record)  # does nothing in an honest peer
         yield from self.membership.follow_plan(record)
         return record
 
@@ -251,6 +252,7 @@ class VerifiedPeer(Member):
         """Send the one transaction that a step's COMMIT awaits of this peer."""
         if self.is_past_commit(turn.step) or not self.behaviour.sends_commitment(turn):
             return
+        self.checker.defer_if_behind(turn.step)
         send = partial(self.chain.submit, "ledger", function, turn.step, *args)
         if is_late or self.behaviour.acts_late(turn, "commit"):
             self.also(send_last(self, Phase.COMMIT, turn.step, send))
@@ -338,7 +340,8 @@ class VerifiedPeer(Member):
         yield from self.checker.finish(record.step)
         if record.suspect is not None:
             yield from self.validate(record)
-        elif self.index in record.at_work:
+        elif self.index in record.at_work and not self.is_past_commit(record.step):
+            self.checker.defer_if_behind(record.step)
             seen = self.chain.opened_in[record.step].hash
             self.chain.submit("ledger", "commit", record.step, seen, record.state.digest)
         yield self.over

@@ -13,7 +13,12 @@ from simdfl.protocols.verified.job import Job, StepRecord
 
 
 def make_turn(
-    job: Job, record: StepRecord, decider: int, contributors: Sequence[int], foresight: ForesightSource | None
+    job: Job,
+    record: StepRecord,
+    decider: int,
+    contributors: Sequence[int],
+    foresight: ForesightSource | None,
+    skipped: Sequence[int] = (),
 ) -> Turn:
     """Return the context of the peer `decider`, through which it can compute any peer's gradient of the step."""
 
@@ -26,4 +31,5 @@ def make_turn(
         seed = batch_seed(record.randomness, record.step, peer)
         job.training.ask(record.state, seed, poison)
 
-    return Turn(record.step, decider, tuple(record.at_work), tuple(contributors), gradient_of, foresight, ask)
+    roster = tuple(record.at_work)
+    return Turn(record.step, decider, roster, tuple(contributors), gradient_of, foresight, ask, skipped=skipped)

@@ -6,6 +6,7 @@ classes, as a scenario can change a peer's behaviour in any step.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from math import inf
 
@@ -14,6 +15,7 @@ from contracts_model.court import Kind
 from simdfl.crypto.sharing import Dealing
 from simdfl.kernel.actor import Life
 from simdfl.network import Message
+from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.false_dealings import DealingView
 from simdfl.protocols.verified.beacon.foresight import Foresight
@@ -30,10 +32,31 @@ from simdfl.protocols.verified.requests import Requests
 
 HOLD_BLOCKS = 2.5
 """Blocks before the deadline at which a last-revealer attacker stops waiting for the secrets of others."""
+FLOOD_REQUESTS = 3
+"""Gradients that a flood asks each victim for at once."""
 
 
 class DeviantRequests(Requests):
-    """A Byzantine peer ignores requests for gradients, and resumes all deferred responses at once."""
+    """A Byzantine peer floods others with requests, ignores theirs, and resumes deferred responses at once."""
+
+    def begin_step(self, record: StepRecord) -> None:
+        """Start the flood of a step, if there is one."""
+        if victims := self._peer.behaviour.floods_requests(self._peer.turn(record)):
+            self._peer.also(self._flood(record.step, victims))
+
+    def _flood(self, step: int, victims: Sequence[int]) -> Life:
+        """Ask each victim for the weights and the last gradients, as fast as it would answer one requester."""
+        peer, asked = self._peer, set[tuple[int, int]]()
+        pause_s = max(peer.chain.pause_s, ANSWERING_SLOWDOWN * peer.sending_s(peer.job.training.message_bytes()))
+        while peer.own_step == step and not peer.over.triggered:
+            held = [(each, author) for each in (step, step - 1) for author in peer.inbox.peek(GRADIENT, each)]
+            wanted = [slot for slot in held if slot not in asked][:FLOOD_REQUESTS]
+            asked.update(wanted)
+            for victim in victims:
+                for each, author in wanted:
+                    self.ask(victim, "WANT", GRADIENT, each, author)
+                self.ask(victim, "STATE?", "STATE", step)
+            yield peer.env.sleep(pause_s)
 
     def _serves(self, topic: str, step: int, asker: int) -> bool:
         return topic != GRADIENT or self._peer.behaviour.serves_gradient(step, asker)

@@ -20,7 +20,7 @@ from simdfl.kernel.actor import Life
 from simdfl.kernel.inbox import IsPast
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
-from simdfl.parameters import BACKLOG_SHARE, FIRST_REQUEST_PAUSES, STRAGGLER_FACTOR
+from simdfl.parameters import BACKLOG_SHARE, FIRST_REQUEST_PAUSES, LINK_ALLOWANCE, STRAGGLER_FACTOR
 from simdfl.peers.fetch import backoff, fetch
 from simdfl.protocols.parts import own_first
 from simdfl.protocols.verified.job import Gradient, StepRecord
@@ -181,9 +181,8 @@ class Exchange:
         latest_s = peer.latest_s() - peer.durations.hashing_s(len(contributors))
         if peer.env.now < self._reconnected_s + peer.chain.pause_s:  # it has missed the lock
             self._ask_contributors(record)
-        if peer.job.terms.grace_percent:  # once the grace of REVEAL begins, the own secret must leave at once
-            last_call = peer.grace_begins(Phase.REVEAL, record.step)
-            yield peer.also(self._collect_with_grace(record, latest_s)) | last_call
+        if peer.job.terms.grace_percent:
+            yield from self._collect_until_last_call(record, latest_s)
         else:
             yield from self._collect_until(record, latest_s)
         missing = peer.missing_gradients(record.step, contributors)
@@ -203,8 +202,20 @@ class Exchange:
         if peer.job.terms.pause_s:
             yield from self._await_enough(record)
 
-    def _collect_with_grace(self, record: StepRecord, latest_s: float) -> Life:
-        """Wait for all but b gradients as long as a pause allows, and for the others one grace.
+    def _collect_until_last_call(self, record: StepRecord, latest_s: float) -> Life:
+        """Collect with a grace, but stop once the chain's own grace leaves just the time to reveal the secret."""
+        peer = self._peer
+        patience_ends_s = peer.env.now + peer.chain.storage.patience_s()
+        collecting = peer.also(self._collect_with_grace(record, latest_s, patience_ends_s))
+        is_over = collecting | peer.inbox.collect("chain:StepOpened", record.step + 1, 1)
+        yield is_over | peer.grace_begins(Phase.REVEAL, record.step)
+        deadline_s = peer.chain.when_s(peer.phase.deadline_s)
+        last_call_s = min(patience_ends_s, deadline_s - peer.job.terms.least_grace_s)
+        if not is_over.triggered and last_call_s > peer.env.now:
+            yield is_over | peer.env.until_time(last_call_s)
+
+    def _collect_with_grace(self, record: StepRecord, latest_s: float, patience_ends_s: float) -> Life:
+        """Wait for all but b gradients as long as a pause allows, and for the others one grace or the patience.
 
         Waiting for the 2b + 1 that an update needs would let Byzantine contributors pause the job.
         """
@@ -213,18 +224,24 @@ class Exchange:
         yield self._wait(step, quorum, latest_s)
         yield from self._await_enough(record, quorum)
         took_s = max(peer.env.now - began_s, peer.farthest_s(self._size_bytes, len(contributors) - 1))
-        until_s = began_s + took_s + peer.job.terms.grace_s(int(took_s))
+        grace_ends_s = began_s + took_s + peer.job.terms.grace_s(int(took_s))
+        is_fallback = step in peer.history.owners  # then slow links have had their allowance in SUM
+        allowance_ends_s = began_s if is_fallback else began_s + LINK_ALLOWANCE * took_s
+        longer_wait_ends_s = min(max(allowance_ends_s, patience_ends_s), latest_s)
+        until_s = max(grace_ends_s, longer_wait_ends_s)
         yield self._wait(step, contributors, min(peer.env.now + peer.chain.pause_s, until_s))
         yield from self.fetch(record, contributors, until_s)
+        if patience_ends_s > peer.env.now:  # it exceeds the usual deadline, so only a pause can honour it
+            yield from self._await_enough(record, last_s=patience_ends_s)
 
-    def _await_enough(self, record: StepRecord, quorum: int | None = None) -> Life:
-        """Hold the own reveal back while that saves the update, for a quarter of a pause at most.
+    def _await_enough(self, record: StepRecord, quorum: int | None = None, last_s: float = inf) -> Life:
+        """Hold the own reveal back while that saves the update, until `last_s` or for a quarter of a pause.
 
         If the phase has its quorum without this peer, its deadline holds. A `quorum` of gradients is enough.
         """
         peer, step, contributors, terms = self._peer, record.step, record.contributors, self._peer.job.terms
         search, asks_s, pauses = Search(), 0.0, backoff(peer.chain.pause_s, terms.reveal_s)
-        until_s = peer.env.now + terms.reveal_s + terms.pause_s / QUARTERS
+        until_s = min(last_s, peer.env.now + terms.reveal_s + terms.pause_s / QUARTERS)
         while peer.phase[:2] == (Phase.REVEAL, step + 1) and (
             missing := peer.missing_gradients(step, contributors)
         ):
@@ -247,8 +264,11 @@ class Exchange:
         arrived = expected - len(missing)
         if quorum is not None:
             return arrived >= quorum
-        is_short = arrived <= 2 * b < expected
-        return not is_short and self._overdue(record.step, missing, inf) == missing
+        needed = 2 * b + 1
+        if arrived < needed <= expected:
+            return False  # waiting can still save the update
+        not_on_their_way = self._overdue(record.step, missing, inf)
+        return not_on_their_way == missing
 
     def _wait(self, step: int, need: int | Sequence[int], until_s: float) -> Event:
         """Wait for gradients; stop if the step ends without this peer, which may have rejected them."""
@@ -307,8 +327,8 @@ class Exchange:
             peer.transport.exchange_s(self._size_bytes, copies), copies * peer.receiving_s(self._size_bytes)
         )
         exchange_s += peer.connection_s(self._size_bytes)
-        patience_s = min(exchange_s + peer.chain.pause_s, (until_s - peer.env.now) / 2.0)
-        return [contributor for contributor in missing if needs_s.get(contributor, inf) > patience_s]
+        in_time_s = min(exchange_s + peer.chain.pause_s, (until_s - peer.env.now) / 2.0)
+        return [contributor for contributor in missing if needs_s.get(contributor, inf) > in_time_s]
 
     def _whom_to_ask(self, record: StepRecord, contributor: int, is_over: bool) -> Iterator[int]:
         """Return the endless sequence of peers to ask for a gradient.

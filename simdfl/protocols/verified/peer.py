@@ -301,7 +301,8 @@ class Member(LinkTiming, BackOff):
         """Return what a behaviour may look at when it decides something in this step."""
         contributors = record.contributors or self.history.expected[record.step]
         foresight = self.foresight(record.step + 1) if self.behaviour.accomplices() else None
-        return make_turn(self.job, record, self.index, contributors, foresight)
+        skipped = tuple(step for step in self.history.skipped if step < record.step)
+        return make_turn(self.job, record, self.index, contributors, foresight, skipped)
 
     liars = renamed("byzantine_bound")
     has_lot = renamed("has_canary_seed")

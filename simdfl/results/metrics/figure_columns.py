@@ -139,8 +139,14 @@ OF_RUN = (
         unit="s",
     ),
     Column(
+        "update_s",
+        "that time for each applied update: above step_s if some of these steps had none, empty if all, s",
+        label="time of an update",
+        unit="s",
+    ),
+    Column(
         "worst_step_s",
-        "bound on that mean if the tolerated Byzantine peers stall a verified job without losing a stake, s",
+        "bound on update_s if the tolerated Byzantine peers stall a verified job without losing a stake, s",
         label="worst step",
         unit="s",
     ),
@@ -264,7 +270,8 @@ OF_RUN = (
     Column("extra_work_share", "extra_work_s as a share of all work", bounds=SHARE),
     Column(
         "detection_probability",
-        "probability that an honest validator or checker detects an invalid gradient; empty: no verification",
+        "probability that an honest validator or checker detects an invalid gradient, in the worst step; "
+        "empty: no verification",
         bounds=SHARE,
         more_is_better=True,
     ),
@@ -322,6 +329,12 @@ OF_RUN = (
         "steps without an update, as too few gradients were included (verified, secure_aggregation)",
         label="updates skipped",
         dtype="Int64",
+    ),
+    Column(
+        "left_out_share",
+        "share of the honest peers' gradients that the applied updates lack, suspensions included (verified)",
+        label="honest gradients left out",
+        bounds=SHARE,
     ),
     Column(
         "undone_steps",

@@ -10,7 +10,13 @@ from simdfl.results.storage.tables import RunTables, short_name
 from simdfl.results.text.acts import idle_sentence
 from simdfl.results.text.attack_cost import attack_free_run
 from simdfl.results.text.cleanness import clean_sentence, is_attacked, is_ruined, reservation
-from simdfl.results.text.headline import absent_sentence, quality, removed_sentence
+from simdfl.results.text.headline import (
+    absent_sentence,
+    left_out_sentence,
+    quality,
+    removed_sentence,
+    skipped_sentence,
+)
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
 from simdfl.results.text.opening_costs import opening_costs
@@ -145,7 +151,8 @@ def _cost(tables: RunTables) -> Answer:
         parts.append(f"the whole run pays {rounded_fees(fees_wei / ETHER)} in fees")
     if len(parts) > 1:
         parts[-1] = f"and {parts[-1]}"
-    return Answer("cost", "What did it cost?", f"{', '.join(parts)}.", opening_costs(tables).note)
+    sentence = _joined(skipped_sentence(tables), f"{', '.join(parts)}.")
+    return Answer("cost", "What did it cost?", sentence, opening_costs(tables).note)
 
 
 def _losses(tables: RunTables) -> Answer:
@@ -159,7 +166,7 @@ def _losses(tables: RunTables) -> Answer:
     else:
         protocol = short_name(tables.about(tables.main)["protocol"])
         sentence, remark = f"They lost nothing: {protocol} takes no stakes and removes nobody.", ""
-    remark = _joined(remark, dropped_sentence(tables), absent_sentence(tables))
+    remark = _joined(remark, dropped_sentence(tables), absent_sentence(tables), left_out_sentence(tables))
     return Answer("losses", "What did the attackers lose?", sentence, remark)
 
 

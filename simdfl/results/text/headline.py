@@ -25,6 +25,8 @@ from simdfl.results.text.twin_words import run_label
 from simdfl.support.formatting import format_duration, listed, number, percent
 from simdfl.units import ETHER, format_bytes
 
+NOTABLE = 0.1
+"""From this share of skipped updates on, the summary opens with them; a peer in no more updates is absent."""
 SAME_ATTACK = " under the same attack"
 SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open_training is a larger job."
 
@@ -32,14 +34,30 @@ SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open
 def finding(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
     """Return what the main run has learned beside its baselines, and who was removed; `names` renames these."""
     said = [
+        skipped_sentence(tables),
         idle_sentence(tables),
         quality(tables, names),
         _target_sentence(tables),
         clean_sentence(tables),
         removed_sentence(tables),
         absent_sentence(tables),
+        left_out_sentence(tables),
     ]
     return " ".join(filter(None, said))
+
+
+def skipped_sentence(tables: RunTables) -> str:
+    """Return what an applied update has taken, if so many were skipped that the time of a step misleads."""
+    figures = tables.figures(tables.main)
+    skipped, steps = figures.get("skipped_steps"), figures["steps"]
+    if not skipped or skipped < NOTABLE * steps:
+        return ""
+    if skipped == steps:
+        return f"All {steps} updates were skipped, so nothing was learned."
+    said = f"{skipped} of {steps} updates {'was' if skipped == 1 else 'were'} skipped"
+    if (update_s := figures.get("update_s")) is None:
+        return f"{said}."
+    return f"{said}, so each applied one takes {format_duration(update_s)}."
 
 
 def quality(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
@@ -144,6 +162,21 @@ def absent_sentence(tables: RunTables) -> str:
     }
     said = [f"{count} {'was' if count == 1 else 'were'} {what}" for what, count in counts.items() if count]
     return f"Of the honest peers, {' and '.join(said)} at some time." if said else ""
+
+
+def left_out_sentence(tables: RunTables) -> str:
+    """Return which share of the honest gradients the updates lack, and who is in hardly any; nothing if none."""
+    figures = tables.figures(tables.main)
+    if not (share := figures.get("left_out_share")):
+        return ""
+    updates = figures["steps"] - figures["skipped_steps"]
+    honest = [row for row in tables.rows(tables.main, "peers") if not row["byzantine"]]
+    absent = [str(row["peer"]) for row in honest if row["updates_used"] <= NOTABLE * updates]
+    said = f"The updates lack {percent(share)} of the honest gradients"
+    if not absent:
+        return f"{said}."
+    whose = f"peer {absent[0]}" if len(absent) == 1 else f"peers {listed(absent, most=8)}"
+    return f"{said}, and the data of {whose} are all but absent from the model."
 
 
 def cost(tables: RunTables) -> str:

@@ -61,7 +61,7 @@ DETAILS = {
         "Robustness in numbers",
         (
             *("byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
-            *("skipped_steps", "fallback_steps", "undone_steps", "invalid_gradients_kept"),
+            *("skipped_steps", "left_out_share", "fallback_steps", "undone_steps", "invalid_gradients_kept"),
             *("worst_step_s", "last_ban_s", "attack_success"),
         ),
     ),

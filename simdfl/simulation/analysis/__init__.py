@@ -4,7 +4,7 @@
 * ``accuracy_breakdown``, ``model_quality``: scores of the final model
 * ``data_overview``: the figures and images that a run shows of its data
 * ``link_usage``: what the links carried, and the bottleneck
-* ``liveness``, ``update_counts``: skipped, late and used updates, pauses, and their notices
+* ``progress``, ``liveness``, ``update_counts``: skipped, late and used updates, pauses, and their notices
 * ``training_health``: notices if the loss exploded, nothing was learned, or honest peers disagree
 * ``settings_used``: the stated, default and derived settings of the run
 

@@ -6,9 +6,11 @@ from collections.abc import Iterator
 from math import floor
 from statistics import median
 
+from contracts_model import Terms
 from simdfl.notices import Notice
 from simdfl.protocols.verified import VerifiedPeer
 from simdfl.simulation.recording.result import Row
+from simdfl.simulation.setups.verified.coverage import declared_probability, detection_probability
 from simdfl.simulation.world import World
 
 
@@ -48,6 +50,11 @@ def _free_checks(world: World, honest: list[VerifiedPeer]) -> int | None:
     return max(0, min(floor(min(fitting)), len(world.peers) - 1))
 
 
+def _were_substituted(world: World, terms: Terms) -> bool:
+    """Return whether substitutes have made up for all checks that honest peers left unfinished."""
+    return terms.exact_rollbacks and detection_probability(world, terms) == declared_probability(world, terms)
+
+
 def check_notices(world: World) -> Iterator[Notice]:
     """Yield a notice if a job has fewer checkers than it asks for, or they have left gradients unchecked."""
     if world.job is None or not (checks := world.job.terms.checks):
@@ -59,11 +66,12 @@ def check_notices(world: World) -> Iterator[Notice]:
             "fewer_checkers",
             "protocol.checks",
         )
-    if unfinished := sum(peer.counters.unfinished_checks for peer in _honest_peers(world)):
+    unfinished = sum(peer.counters.unfinished_checks for peer in _honest_peers(world))
+    if unfinished and not _were_substituted(world, world.job.terms):
         cure = "raise contracts.work_s" if world.job.terms.grace_percent else "lengthen contracts.commit_s"
         yield Notice(
             f"honest peers did not finish {unfinished} of their checks in time for a challenge, so invalid "
-            f"gradients could escape more often than stated; {cure} if peers are slow, and raise "
+            f"gradients could escape more often (detection_probability); {cure} if peers are slow, and raise "
             "protocol.checks if they are absent.",
             "unfinished_checks",
             "protocol.checks",

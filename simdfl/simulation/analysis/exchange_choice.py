@@ -16,6 +16,10 @@ from simdfl.simulation.world import World
 
 WORTH_NAMING = 0.2
 """The share of a step that the other exchange must save."""
+NO_SUM_TO_SPOIL = (
+    "learning.compression.name: stochastic with protocol.exchange: whole has no sum to spoil, and is as fast "
+    "among up to about 20 peers"
+)
 
 
 def fallback_steps(world: World) -> int | None:
@@ -53,12 +57,13 @@ def fallback_notices(world: World) -> Iterator[Notice]:
 def _cure(world: World, fallbacks: int) -> str:
     """Return what helps against that many fallbacks, to end the notice."""
     scenario = world.scenario
+    compress = f"; {NO_SUM_TO_SPOIL}" if fallbacks > 1 else ""
     if has_grace(scenario):
-        return ", and a higher contracts.grace_percent helps only against a slow one"
+        return compress
     if fallbacks < 2 or obstacle_to_pausing(scenario):
-        return ", and a longer contracts.sum_s helps only against a slow one"
+        return f", and a longer contracts.sum_s helps only against a slow one{compress}"
     also = "" if scenario.contracts.absence == "pause" else " with contracts.absence: pause"
-    return f"; contracts.grace_percent: 25{also} lets the wait follow the links, and shortens it for a saboteur"
+    return f"; contracts.grace_percent: 25{also} lets the wait follow the links, and shortens it{compress}"
 
 
 def faster_exchange(world: World, step_s: float) -> Row | None:

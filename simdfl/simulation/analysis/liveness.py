@@ -2,49 +2,48 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
 
 from contracts_model import Phase, Terms
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.terms import ENDED
-from simdfl.chain.history import ChainHistory
 from simdfl.kernel import Actor
 from simdfl.notices import Notice
 from simdfl.scenario.contract_terms import obstacle_to_pausing
+from simdfl.simulation.analysis.progress import left_out_notices, skipped_steps
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
-
-def skipped_steps(world: World) -> int | None:
-    """Return how many steps included too few gradients for an update; None if the protocol skips none."""
-    if world.skipped is not None:
-        return len(world.skipped)
-    if world.chain is None:
-        return None
-    counted = world.chain.history.counted
-    return sum(not counted[step] for step in world.observer.steps if step in counted)
+Stage = tuple[int, int]
+"""A phase, and its round."""
 
 
 def paused_s(world: World) -> float | None:
     """Return for how long phases have waited for a quorum past their deadlines; None if the job cannot pause.
 
-    The contracts log no pause in a total blackout, or while dealing is reopened. So any long overrun counts too.
+    A pause counts from the deadline that it follows, which a grace may have brought forward. The contracts log
+    none in a total blackout, or while dealing is reopened. So any long overrun counts too.
     """
     if world.job is None or world.chain is None or not world.job.terms.pause_s:
         return None
-    terms, paused = world.job.terms, set()
-    begun: dict[tuple[int, int], tuple[float, int]] = {(Phase.REGISTER, 0): (0, terms.register_s)}
+    terms = world.job.terms
+    began_s: dict[Stage, float] = {(Phase.REGISTER, 0): 0}
+    due_s: dict[Stage, float] = {(Phase.REGISTER, 0): terms.register_s}
+    paused = set[Stage]()
     for block in world.chain.blocks:
         for _, name, fields in block.events:
             if name == "Paused":
-                paused.add((fields["phase"], fields["round"]))
+                stage = fields["phase"], fields["round"]
+                paused.add(stage)
+                due_s[stage] = min(due_s[stage], fields["since"])
             elif name == "Phase":
-                begun.setdefault((fields["phase"], fields["round"]), (block.timestamp_s, fields["deadline"]))
-    ends_s = [*(began_s for began_s, _ in begun.values()), world.env.now][1:]
-    overruns_s = {phase: end_s - begun[phase][1] for phase, end_s in zip(begun, ends_s) if phase[0] not in ENDED}
+                stage = fields["phase"], fields["round"]
+                began_s.setdefault(stage, block.timestamp_s)
+                due_s.setdefault(stage, fields["deadline"])
+    ends_s = [*began_s.values(), world.env.now][1:]
+    overruns_s = {stage: end_s - due_s[stage] for stage, end_s in zip(began_s, ends_s) if stage[0] not in ENDED}
     long_s = terms.recover_s + 2 * terms.deal_s
-    return float(sum(over_s for phase, over_s in overruns_s.items() if phase in paused or over_s > long_s))
+    return float(sum(over_s for stage, over_s in overruns_s.items() if stage in paused or over_s > long_s))
 
 
 def liveness_notices(world: World, outcome: str) -> Iterator[Notice]:
@@ -53,14 +52,14 @@ def liveness_notices(world: World, outcome: str) -> Iterator[Notice]:
         return
     terms, history, cure = world.job.terms, world.chain.history, _cure(world)
     if skipped := skipped_steps(world):
-        helps = f"raise contracts.grace_percent, {cure}" if terms.grace_percent else cure
+        helps = "a higher contracts.grace_percent waits longer from the start" if terms.grace_percent else cure
         yield Notice(
-            f"{skipped} of {len(world.observer.steps)} updates were skipped for lack of gradients; {helps}.",
+            f"{len(skipped)} of {len(world.observer.steps)} updates were skipped for lack of gradients; {helps}.",
             "skipped_updates",
             "contracts.absence",
         )
     if terms.grace_percent:
-        yield from _left_out_notices(world, history)
+        yield from left_out_notices(world)
         yield from _weak_grace_notices(terms)
     lost = (row for row in world.observer.removals if row["kind"] != "banned" or row["reason"] == KEPT_SECRET)
     if punished := len({row["peer"] for row in lost} & world.honest):
@@ -84,22 +83,6 @@ def liveness_notices(world: World, outcome: str) -> Iterator[Notice]:
         )
     if (history.abort_reason and "pot" not in history.abort_reason.split()) or "no progress" in outcome:
         yield Notice(f"too few peers were left to go on; {cure}.", "too_few_peers", "contracts.absence")
-
-
-def _left_out_notices(world: World, history: ChainHistory) -> Iterator[Notice]:
-    """Yield a notice if honest contributors have missed a grace; a skipped update counts for none of them."""
-    missed = Counter[int]()
-    for step in world.observer.steps:
-        in_time = history.counted[step] or history.posted[step]
-        missed.update(world.honest.intersection(history.expected[step]).difference(in_time))
-    if missed:
-        yield Notice(
-            f"the grace left out {missed.total()} of the honest gradients, from {len(missed)} slow or absent "
-            f"{'peer' if len(missed) == 1 else 'peers'}, not counting steps of suspension; raise "
-            "contracts.grace_percent to wait longer.",
-            "late_updates",
-            "contracts.grace_percent",
-        )
 
 
 def _weak_grace_notices(terms: Terms) -> Iterator[Notice]:

@@ -24,8 +24,9 @@ from simdfl.simulation.analysis.check_figures import check_figures, check_notice
 from simdfl.simulation.analysis.data_overview import data_overview
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
-from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skipped_steps, timeout_share
+from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, timeout_share
 from simdfl.simulation.analysis.model_quality import quality_figures
+from simdfl.simulation.analysis.progress import progress_figures
 from simdfl.simulation.analysis.rollback_figures import rollback_figures, rollback_notices
 from simdfl.simulation.analysis.settings_used import settings_in_effect
 from simdfl.simulation.analysis.speed_up import lost_steps, speed_up
@@ -207,7 +208,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
     peers: list[Any] = world.peers
     return {
         "steps": len(steps),
-        "skipped_steps": skipped_steps(world),
+        **progress_figures(world, step_s),
         "fallback_steps": fallback_steps(world),
         "faster_exchange": faster_exchange(world, step_s),
         **rollback_figures(world),

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from simdfl.learning.engine.gradients import Evaluation
 from simdfl.learning.modules.ways import export_notices
 from simdfl.notices import EXPLODED_UNDER_ATTACK, Notice
-from simdfl.simulation.analysis.liveness import skipped_steps
+from simdfl.simulation.analysis.progress import skipped_steps
 from simdfl.simulation.recording.observer import FinalModel
 from simdfl.simulation.world import World
 
@@ -48,7 +48,7 @@ def health_notices(world: World, final: FinalModel) -> Iterator[Notice]:
     elif (
         not is_attacked
         and world.scenario.learning.optimiser.learning_rate
-        and 2 * (skipped_steps(world) or 0) < len(observer.steps)  # else their notice names the cause
+        and 2 * len(skipped_steps(world) or ()) < len(observer.steps)  # else their notice names the cause
         and not _has_learned(world, first, final, guessing)
     ):
         yield Notice(

@@ -1,45 +1,75 @@
 """How slow the tolerated Byzantine peers can make a verified job without losing a stake.
 
-It is a bound on the mean time of a step. Without a grace, they can use up every deadline. With one, they can use
-up every grace, force the whole exchange, and make honest peers fetch their gradients from each other.
+It is a bound on the mean time of an applied update. Without a grace, they can use up every deadline. With one,
+they can use up every grace and the patience, force the whole exchange and a few skipped updates, and make honest
+peers fetch their gradients from each other.
 ``docs/protocol/pace.md`` explains the terms.
 """
 
 from __future__ import annotations
 
-from math import prod
+from math import log2, prod
 
 from contracts_model import Terms
+from contracts_model.absence.patience import FORGETTING, MS, next_patience_ms
 from simdfl.chain.profiles import ChainProfile
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
-from simdfl.parameters import STAGE_S, SUM_ROUND_TRIPS, TICK_S, TURN_BLOCKS
+from simdfl.parameters import LINK_ALLOWANCE, STAGE_S, SUM_ROUND_TRIPS, TICK_S, TURN_BLOCKS
 from simdfl.peers.behaviour import any_overrides
 from simdfl.peers.peer import Peer
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
 from simdfl.simulation.analysis.liveness import paused_s
+from simdfl.simulation.analysis.progress import skipped_steps, steps_per_update
 from simdfl.simulation.assembly.deadlines import computing_s, sending_s
 from simdfl.simulation.setups.verified.deadlines import asking_s, binding_s, durations, showing_s
 from simdfl.simulation.world import World
 
+STEPS_PER_UPDATE = 1 + log2(FORGETTING / (FORGETTING - 1))
+"""With a grace, attackers can force a skip whenever the patience has halved: 1.05 steps for each update."""
+
 
 def worst_step_s(world: World) -> float | None:
-    """Return the bound for a finished run, under its own outages and slowest links; None without stakes."""
-    if world.job is None or world.chain is None:
+    """Return the bound for a finished run, with its own outages and skips; None without stakes or updates."""
+    if world.job is None or world.chain is None or (own_steps := steps_per_update(world)) is None:
         return None
     terms, chain = world.job.terms, world.chain.profile
-    phases_s: list[float] = [terms.commit_s, terms.sum_s, terms.reveal_s, terms.recover_s]
     absent = _count_absent(world, terms)
     spare_peers = terms.n_founders - terms.self_sufficient(terms.byzantine)
     is_split = any(spell.split for spell in world.scenario.network.schedule)
-    if terms.grace_percent and not (absent or is_split) and spare_peers >= 0:
-        phases_s = list(map(min, phases_s, _graceful_phases_s(world, terms, chain)))
-    worst_s = sum(phase_s + _ending_s(chain) for phase_s in phases_s if phase_s)
+    keeps_pace = terms.grace_percent > 0 and not (absent or is_split) and spare_peers >= 0
+    phases_s = _longest_phases_s(world, terms, chain, keeps_pace)
+    step_s = sum(phase_s + _ending_s(chain) for phase_s in phases_s if phase_s)
     if absent > spare_peers:  # the quorums need Byzantine peers, who can use up the pauses of COMMIT and REVEAL
-        worst_s += 2 * terms.pause_s
+        step_s += 2 * terms.pause_s
     late_dealings_s = terms.deal_s * (terms.steps // terms.epoch_outputs)
     away_s = max((world.peers[index].absence.offline_s for index in world.honest), default=0.0)
     interruptions_s = (paused_s(world) or 0.0) + world.chain.stopped_s + late_dealings_s + away_s
-    return worst_s + interruptions_s / max(1, len(world.observer.steps) - 1)
+    step_s += interruptions_s / max(1, len(world.observer.steps) - 1)
+    forced_steps = STEPS_PER_UPDATE if terms.grace_percent else 1.0
+    return step_s * max(forced_steps, own_steps)
+
+
+def _longest_phases_s(world: World, terms: Terms, chain: ChainProfile, keeps_pace: bool) -> list[float]:
+    """Return the longest COMMIT, SUM, REVEAL and RECOVER; a job `keeps_pace` if honest peers make each quorum."""
+    deadlines_s: list[float] = [terms.commit_s, terms.sum_s, terms.reveal_s, terms.recover_s]
+    if not terms.grace_percent:
+        return deadlines_s
+    graceful_s, needed_s = _graceful_phases_s(world, terms, chain)
+    commit_s, sum_s, reveal_s, recover_s = map(min, deadlines_s, graceful_s) if keeps_pace else deadlines_s
+    # Attackers can have a patience doubled only while it is below what an honest peer needs. Outages can, too.
+    forced_s = min(2 * needed_s, terms.most_patience_s)
+    patience_s = max(forced_s, _highest_patience_s(world, terms)) + terms.least_grace_s
+    return [max(commit_s, patience_s), sum_s, max(reveal_s, min(patience_s, terms.reveal_s)), recover_s]
+
+
+def _highest_patience_s(world: World, terms: Terms) -> float:
+    """Return the highest patience that the run has had."""
+    skipped = skipped_steps(world) or set()
+    patience_ms = highest_ms = 0
+    for step in sorted(world.observer.steps):
+        patience_ms = next_patience_ms(terms, patience_ms, step in skipped)
+        highest_ms = max(highest_ms, patience_ms)
+    return highest_ms / MS
 
 
 def _count_absent(world: World, terms: Terms) -> int:
@@ -63,8 +93,8 @@ def _ending_s(chain: ChainProfile) -> float:
     return max(TICK_S, chain.block_time_s) + TURN_BLOCKS * chain.block_time_s + chain.answer_s()
 
 
-def _graceful_phases_s(world: World, terms: Terms, chain: ChainProfile) -> list[float]:
-    """Return the longest COMMIT, SUM, REVEAL and RECOVER, if the quorums wait for the slowest honest peer."""
+def _graceful_phases_s(world: World, terms: Terms, chain: ChainProfile) -> tuple[list[float], float]:
+    """Return the four phases without a patience, and the most that an honest peer needs in one under attack."""
     n, link_factor = terms.n_peers, _link_factor(world)
     latency_s = world.pace.hops * world.pace.round_trip_s * link_factor
 
@@ -82,11 +112,13 @@ def _graceful_phases_s(world: World, terms: Terms, chain: ChainProfile) -> list[
     sizes = [payload_bytes(world.training, topic, n - terms.byzantine) for topic in TOPICS]
     summing_s = link_factor * sum(sending_s(world, size_bytes, n - 1) for size_bytes in sizes)
     summing_s += SUM_ROUND_TRIPS * latency_s + len(TOPICS) * STAGE_S + binding_s(world) + terms.least_grace_s
-    sum_s = with_grace(with_grace(summing_s))  # the owners' grace, and then that of the vote
+    owners_wait_s = max(LINK_ALLOWANCE * summing_s, with_grace(summing_s))
+    sum_s = with_grace(owners_wait_s)
 
     exchange_s = link_factor * sending_s(world, copies=n - 1) + durations(world).hashing_s(n) + latency_s
-    reveal_s = with_grace(exchange_s) + terms.least_grace_s
-    return [commit_s, sum_s, reveal_s, world.needs["recover_s"].least_s]
+    allowance_s = 0.0 if terms.sum_s else LINK_ALLOWANCE * exchange_s
+    reveal_s = max(allowance_s, with_grace(exchange_s)) + terms.least_grace_s
+    return [commit_s, sum_s, reveal_s, world.needs["recover_s"].least_s], max(ready_s, exchange_s)
 
 
 def _fetching_s(world: World, terms: Terms) -> float:

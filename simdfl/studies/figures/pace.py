@@ -1,9 +1,11 @@
-"""How much attackers and faults slow the scenario ``open_training`` down, with its grace and without."""
+"""The time for each applied update of ``open_training``, among equal and unequal peers, and under stalling."""
 
 from __future__ import annotations
 
 import json
+from math import exp
 from pathlib import Path
+from statistics import NormalDist
 from typing import Any, NamedTuple
 
 import pandas as pd
@@ -22,10 +24,7 @@ from simdfl.studies.figures.style import MARKERS, SHADES
 NAME, PAGE = "pace", "protocol/pace"
 TRIALS = 3
 """The number of seeds with the grace. Without it, only the first one runs."""
-GRACE_PERCENT = 25
-STEPS = {0: 8, GRACE_PERCENT: 40}
-"""By the grace. A stalled step has hundreds of blocks, which take long to simulate."""
-HEADINGS = {0: "deadlines alone", GRACE_PERCENT: "with the grace"}
+PEERS, STALLERS = 20, 6
 WARM_UP = 2
 """Steps that are not measured: the checks, which set the calm pace, begin in the third step."""
 STAND_IN = {
@@ -34,29 +33,53 @@ STAND_IN = {
     "output.audit": False,
     "adversaries": [],
 }
-FIGURES = ("step_s", "worst_step_s", "skipped_steps", "honest_banned", "invalid_gradients_kept")
-CALM = "calm; devices differ by 5 %"
-UNEQUAL = {"peers.speed_spread": 0.3}
+FIGURES = ("update_s", "worst_step_s", "left_out_share", "honest_banned", "invalid_gradients_kept")
+
+
+class Job(NamedTuple):
+    """A shipped scenario with a grace, and how many of its steps are measured."""
+
+    scenario: str
+    grace_percent: int
+    steps: int
+
+
+JOBS = {
+    "no grace": Job("open_training", 0, 6),  # a stalled step has hundreds of blocks, which take long to simulate
+    "`open_training`": Job("open_training", 25, 40),
+    "`open_training_quantised`": Job("open_training_quantised", 25, 40),
+}
 
 
 def _stallers(strategy: str) -> dict[str, Any]:
-    attack = {"name": "staller", "count": 6, "start_step": WARM_UP, "params": {"strategy": strategy}}
+    peers = list(range(PEERS - STALLERS, PEERS))
+    attack = {"name": "staller", "peers": peers, "start_step": WARM_UP, "params": {"strategy": strategy}}
     return {"adversaries": [attack]}
 
 
+def _slow(count: int) -> dict[str, Any]:
+    """Return that many tenfold stragglers, and as many other peers with links of half the speed."""
+    stragglers = {"name": "straggler", "peers": list(range(count))}
+    links = {"name": "slow_link", "peers": list(range(count, 2 * count)), "params": {"share": 0.5}}
+    return {"faults": [stragglers, links]}
+
+
+def _spread() -> dict[str, Any]:
+    """Return log-normal devices with the sigma 0.3, and links at the quantiles of one with the sigma 0.5."""
+    quantiles = [NormalDist(sigma=0.5).inv_cdf((peer + 0.5) / PEERS) for peer in range(PEERS)]
+    mbps = [round(100 * exp(each)) for each in quantiles]
+    table = {"peer": list(range(PEERS)), "uplink_mbps": mbps, "downlink_mbps": mbps}
+    return {"peers.speed_spread": 0.3, "peers.table": table}
+
+
 CASES: dict[str, dict[str, Any]] = {
-    CALM: {},
-    "six stallers are `late` with every act": _stallers("late"),
-    "they are `silent` in turn": _stallers("silent"),
-    "they `sabotage` every sum, and are late": _stallers("sabotage"),
-    "they also `starve` honest peers": _stallers("starve"),
-    "devices differ by 30 %": UNEQUAL,
-    "the same, and six stallers `rush`": _stallers("rush") | UNEQUAL,
-    "one straggler is three times as slow": {
-        "faults": [{"name": "straggler", "count": 1, "params": {"factor": 3.0}}]
-    },
-    "links are always a fifth as fast": {"network.uplink_mbps": 20, "network.downlink_mbps": 20},
-    "links drop to a fifth": {"network.schedule": [{"at_s": 100, "scale_bandwidth": 0.2}]},
+    "equal peers": {},
+    **{f"equal, `{each}`": _stallers(each) for each in ("late", "silent", "sabotage", "starve", "flood")},
+    "equal, links drop to a fifth": {"network.schedule": [{"at_s": 100, "scale_bandwidth": 0.2}]},
+    "spread devices and links": _spread(),
+    "eight slow peers": _slow(4),
+    "four slow peers": _slow(2),
+    **{f"four slow, `{each}`": _slow(2) | _stallers(each) for each in ("rush", "flood", "pump")},
 }
 
 
@@ -64,23 +87,26 @@ class Point(NamedTuple):
     """One run of the study."""
 
     case: str
-    grace_percent: int
+    job: str
     seed: int
 
     def scenario(self) -> Scenario:
-        """Return the job that it runs."""
-        job = {"protocol.steps": STEPS[self.grace_percent], "contracts.grace_percent": self.grace_percent}
-        changes = STAND_IN | job | CASES[self.case]
+        """Return what it runs."""
+        job = JOBS[self.job]
+        settings = {"protocol.steps": WARM_UP + job.steps, "contracts.grace_percent": job.grace_percent}
+        changes = STAND_IN | settings | CASES[self.case]
         overrides = [f"{key}={json.dumps(value)}" for key, value in changes.items()]
-        return load("open_training", overrides, seed=self.seed).scenario
+        return load(job.scenario, overrides, seed=self.seed).scenario
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
     """Return a row per run, on `trials` seeds from `seed` on; finished runs are kept in `cache`."""
-    points = []
-    for case in CASES:
-        points.append(Point(case, 0, seed))
-        points += [Point(case, GRACE_PERCENT, each) for each in range(seed, seed + trials)]
+    points = [
+        Point(case, name, each)
+        for case in CASES
+        for name, job in JOBS.items()
+        for each in range(seed, seed + (trials if job.grace_percent else 1))
+    ]
     scenarios = {point: point.scenario() for point in points}
     by_digest = {scenario_digest(scenario): scenario for scenario in scenarios.values()}
     with ResultCache(cache / "finished.sqlite") as kept:
@@ -90,48 +116,47 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
         result = done[scenario_digest(scenario)]
         if result["outcome"] != "completed":
             raise UserError(f"{NAME}, {point.case}, seed {point.seed}: {result['reason']}")
-        rows.append(point._asdict() | _measured(result, scenario.peers.count))
+        rows.append(point._asdict() | measured(result))
     return pd.DataFrame(rows)
 
 
-def _measured(result: dict[str, Any], peers: int) -> dict[str, Any]:
-    """Return a run's mean step after the warm-up, its share of included gradients, and its own figures."""
+def measured(result: dict[str, Any]) -> dict[str, Any]:
+    """Return a run's time for each update and its share of skipped ones after the warm-up, and its figures."""
     steps = pd.DataFrame(result["steps"])
     durations_s = steps["first_finished_s"].diff().iloc[WARM_UP:]
+    is_applied = steps["updates_used"].iloc[WARM_UP:] > 0
     figures = {name: result["figures"][name] for name in FIGURES}
-    return {"pace_s": durations_s.mean(), "included_share": steps["updates_used"].mean() / peers, **figures}
+    return {"pace_s": durations_s.sum() / is_applied.sum(), "skipped_share": 1 - is_applied.mean(), **figures}
 
 
-def slowdowns(table: pd.DataFrame) -> pd.DataFrame:
-    """Return by case and grace the largest multiple, over the seeds, of the same job's calm step."""
-    job = ["grace_percent", "seed"]
-    calm_s = table[table["case"] == CALM].set_index(job)["pace_s"].rename("calm_s")
-    runs = table.join(calm_s, on=job)
-    runs["slowdown"] = runs["pace_s"] / runs["calm_s"]
-    return runs.pivot_table("slowdown", index="case", columns="grace_percent", aggfunc="max", sort=False)
+def worst(table: pd.DataFrame, column: str) -> pd.DataFrame:
+    """Return by case and job the largest value of a column over the seeds."""
+    return table.pivot_table(column, index="case", columns="job", aggfunc="max", sort=False)
 
 
 def draw(table: pd.DataFrame) -> Figure:
-    """Return each case's slowdown, without the grace and with it."""
-    worst = slowdowns(table)
-    cases = worst.index.str.replace("`", "")
-    figure = Figure(figsize=(6.4, 2.8), layout="constrained")
+    """Return each case's time for an update, in each job."""
+    paces_s = worst(table, "pace_s")
+    cases = paces_s.index.str.replace("`", "")
+    figure = Figure(figsize=(6.4, 3.4), layout="constrained")
     axes = figure.subplots()
-    for index, (grace_percent, heading) in enumerate(HEADINGS.items()):
-        axes.scatter(worst[grace_percent], cases, color=SHADES[index], marker=MARKERS[index], label=heading)
+    for index, job in enumerate(JOBS):
+        axes.scatter(paces_s[job], cases, color=SHADES[index], marker=MARKERS[index], label=job.strip("`"))
     axes.invert_yaxis()
     axes.set_xlim(left=0)
-    axes.set_xlabel("time of a step, as a multiple of the calm one")
-    figure.legend(loc="outside upper right", ncols=2)
+    axes.set_xlabel("time for each applied update, s")
+    figure.legend(loc="outside upper right", ncols=len(JOBS))
     return figure
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
     """Return what stands between this figure's markers in ``docs/protocol/pace.md``."""
-    with_grace = table[table["grace_percent"] == GRACE_PERCENT]
-    included = with_grace.groupby("case")["included_share"].min()
-    rows = []
-    for case, worst in slowdowns(table).iterrows():
-        multiples = [f"{worst[grace_percent]:.1f}" for grace_percent in HEADINGS]
-        rows.append([str(case), *multiples, f"{100 * included[str(case)]:.0f} %"])
-    return {"slowdowns": markdown(["case", *HEADINGS.values(), "gradients included with the grace"], rows)}
+    paces_s, skipped, left_out = (worst(table, name) for name in ("pace_s", "skipped_share", "left_out_share"))
+
+    def cell(case: str, job: str) -> str:
+        shares = {"skipped": skipped[job][case], "left out": left_out[job][case]}
+        losses = [f"{100 * share:.0f} % {what}" for what, share in shares.items() if share >= 0.005]
+        return ", ".join([f"{paces_s[job][case]:,.0f} s", *losses])
+
+    rows = [[case, *(cell(case, job) for job in JOBS)] for case in paces_s.index]
+    return {"updates": markdown(["case", *JOBS], rows)}

@@ -8,6 +8,10 @@ commitment, and finishes before it computes for step s + 2::
     checks of s                                                            | check | check |
 
 A checker is unknown to the contracts. It challenges an invalid gradient like any peer, backed by its stake.
+
+With exact rollbacks, a peer that acts in a step vouches for its due checks, and so gets no substitute. One that
+cannot finish them in time first declares on chain that it has deferred them. With a grace, the job typically
+goes on without it before that.
 """
 
 from __future__ import annotations
@@ -60,15 +64,24 @@ class Checker:
                 self._queued = self._peer.also(self._check_all(step, assigned, self._queued))
 
     def finish(self, step: int) -> Life:
-        """Wait for the queued checks before the own work of a step, but never so long as to be late with it."""
-        peer = self._peer
+        """Wait for the queued checks before the own work of a step, until it is time to act without them."""
+        peer, terms = self._peer, self._peer.job.terms
         if self._queued is None or self._queued.triggered or peer.newest_step > step:
             return
         # The check that is running then still goes before the own gradient.
         until_s = peer.latest_s() - 2 * self._checks.duration_s()
+        if terms.exact_rollbacks and terms.deferring_from_s:
+            opened_s = peer.chain.opened_in[step].timestamp_s
+            until_s = max(until_s, peer.chain.when_s(opened_s + terms.deferring_from_s))
         if until_s > peer.env.now:
             locked = peer.inbox.collect("chain:Locked", step + 1, 1)
             yield peer.env.any_of([self._queued, peer.env.until_time(until_s), locked, peer.over])
+
+    def defer_if_behind(self, step: int) -> None:
+        """Ask for substitutes if checks are still queued; the nonce keeps this ahead of the step's own act."""
+        is_behind = self._queued is not None and not self._queued.triggered
+        if is_behind and self._peer.job.terms.exact_rollbacks:
+            self._peer.chain.submit("ledger", "defer_checks", step)
 
     def _owed(self, step: int, opened: int) -> list[int]:
         """Return whose gradients of a step this peer must check, as far as is known in a later one."""
@@ -100,8 +113,7 @@ class Checker:
         peer = self._peer
         if earlier is not None:
             yield earlier
-        record = (yield from self._checks.record_of(step)) if self._may_challenge(step) else None
-        if record is None:
+        if (record := (yield from self._record_of(step))) is None:
             return
         for contributor in assigned:
             if self._may_challenge(step) and not self._checks.is_moot(step, contributor):
@@ -110,6 +122,16 @@ class Checker:
                     peer.also(self._challenge(record, contributor, is_valid))
             if self._may_challenge(step):
                 self.counters.unfinished_checks -= 1
+
+    def _record_of(self, step: int) -> Life:
+        """Return a step's record, or None. A checker that would vouch for its checks keeps asking for it."""
+        peer = self._peer
+        while self._may_challenge(step):
+            record = yield from self._checks.record_of(step)
+            if record is not None or not peer.job.terms.exact_rollbacks:
+                return record
+            yield peer.env.sleep(peer.chain.block_time_s)
+        return None
 
     def _must_wait(self, step: int, suspect: int) -> bool:
         """Return whether the contract refuses this peer's challenge of a gradient until another dispute ends."""

@@ -1,8 +1,8 @@
 """Who checks a gradient beyond its drawn checkers, in a job with exact rollbacks.
 
-The checks of step s are due with the commitments of step s + 2. A checker that has missed step s + 1 or s + 2
-may not have made them, so the next peer in the ring that has acted in step s + 2 takes over. That one's checks
-are due two steps later in turn::
+The checks of step s are due with the commitments of step s + 2. A checker that has missed step s + 1 or s + 2,
+or has deferred its checks, may not have made them. So the next peer in the ring that has acted in step s + 2
+without deferring takes over. That one's checks are due two steps later in turn::
 
     step           s | s + 1   s + 2 | s + 3   s + 4 | ...
     checks of s      | drawn     due | substitutes   |
@@ -25,7 +25,7 @@ CHECKING_STEPS = 2
 
 
 class Attendance(NamedTuple):
-    """Who has acted in the step in which checks were due, and who of these in the step before, too."""
+    """Who has acted without deferring in the step in which checks were due, and who in the step before, too."""
 
     present: Set[int]
     finished: Set[int]
@@ -70,7 +70,7 @@ def assign_with_substitutes(
 ) -> dict[int, list[int]]:
     """Return by peer whose included gradients of a step it must check, given who acted in the steps `due`."""
     ring = ring_of_checkers(history.randomness[step + 1], sorted(history.acted(step)))
-    seen = [_attendance(history, each, terms.steps) for each in due]
+    seen = [attendance(history, each, terms.steps) for each in due]
     culprits = history.rollbacks.culprits
     assigned = defaultdict(list)
     for contributor in history.counted[step]:
@@ -80,7 +80,7 @@ def assign_with_substitutes(
     return assigned
 
 
-def _attendance(history: ChainHistory, step: int, closing: int) -> Attendance:
+def attendance(history: ChainHistory, step: int, closing: int) -> Attendance:
     """Return who has finished the checks that were due in a step; the closing one waits for all of them."""
-    present = history.acted(step)
+    present = history.acted(step) - history.deferred[step]
     return Attendance(present, present if step == closing else present & history.acted(step - 1))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from contracts_model.ledger import OBJECTION
 from simdfl.kernel.actor import Life
-from simdfl.parameters import STAGE_S
+from simdfl.parameters import LINK_ALLOWANCE, STAGE_S
 from simdfl.protocols.verified.link_timing import TOTAL
 from simdfl.protocols.verified.partitioned.messages import PART, SumMessages
 from simdfl.protocols.verified.peer import Member
@@ -29,7 +29,7 @@ class Timetable:
 
     def __init__(self, peer: Member, messages: SumMessages, step: int) -> None:
         self._peer, self._messages, self._step = peer, messages, step
-        self._stretch = 1 + peer.job.terms.grace_percent / 100
+        self._stretch = max(LINK_ALLOWANCE, 1 + peer.job.terms.grace_percent / 100)
         self._byte_s = 0.0
         """How long one byte has taken among the partitions."""
         self._due_s = peer.env.now + peer.job.terms.least_grace_s

@@ -5,7 +5,7 @@ Tolerance, probability of detection, and the deposit that follows from it.
 
 from __future__ import annotations
 
-from contracts_model.incentives import breakeven_gain, finding_probability
+from contracts_model.incentives import breakeven_gain
 from simdfl.parameters import ACCUSATION_MARGIN
 from simdfl.protocols.verified.arithmetic import (
     Arithmetic,
@@ -18,6 +18,7 @@ from simdfl.protocols.verified.arithmetic import (
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.simulation.recording.result import Row
+from simdfl.simulation.setups.verified.coverage import detection_probability
 from simdfl.simulation.world import World
 
 
@@ -38,14 +39,10 @@ def assurance_rows(world: World) -> list[Row]:
     scenario, job = world.scenario, world.job
     if job is None:
         return []
-    b, validators = job.terms.byzantine, scenario.protocol.validators
-    # Until latecomers are there, the founders are alone, and the contracts may draw fewer validators among them.
-    sizes = job.terms.n_founders, job.terms.n_peers
-    stretches, checks = job.training.stretches, job.terms.checks
-    probability = min(finding_probability(n, b, validators, stretches, checks) for n in sizes)
+    probability = detection_probability(world, job.terms)
     gain = breakeven_gain(job.terms.deposit_wei, probability, scenario.contracts.reporter_percent)
     row: Row = {
-        "assumed_byzantine": b,
+        "assumed_byzantine": job.terms.byzantine,
         "most_absent": job.terms.most_absent,
         "detection_probability": float(probability),
         "deposit_wei": str(job.terms.deposit_wei),

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from contracts_model import Phase
-from contracts_model.ledger import PATIENCE
+from contracts_model.ledger import LATE_FACTOR
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.published import open_published
 from simdfl.chain.profiles import PROFILES
@@ -542,4 +542,4 @@ def test_with_deep_forks_deadlines_allow_for_four_fee_bumps(depth: int) -> None:
 def test_waiting_for_a_newcomer_leaves_twenty_blocks_before_a_commitment_is_late() -> None:
     commit_s = make("chain.block_time_s=12", "contracts={probation_steps: 3}").job.terms.commit_s
     for waited_s in range(commit_s // 4):
-        assert max(commit_s / 2, PATIENCE * waited_s) - waited_s >= 20 * 12
+        assert max(commit_s / 2, LATE_FACTOR * waited_s) - waited_s >= 20 * 12

@@ -1,0 +1,85 @@
+# yaml-language-server: $schema=scenario.schema.json
+name: open_training_quantised
+description: >-
+  The job open_training with updates of three bits a value, which every peer sends to all others. A calm step takes as
+  long as there, but there is no sum that a saboteur could spoil, so stalling the job gains little. Beside it run the
+  job without attackers, and all-reduce with the same updates.
+seed: 1
+
+protocol:
+  name: verified
+  steps: 160
+  validators: 0  # the checkers recompute every gradient
+  checks: 3  # an invalid gradient escapes them with a probability of about 1 %
+  clip_radius: 1.3
+  exchange: whole  # each update goes to all peers
+  rollback_steps: auto  # a conviction restores earlier weights
+  arithmetic: {name: exact}  # peers and auditors need the same kind of processor; portable doubles the computing
+
+# The job tolerates six Byzantine peers, and waits instead of aborting if too many peers are absent.
+contracts:
+  assumed_byzantine: 6
+  absence: pause
+  grace_percent: 25  # once all but six peers have acted, the others get a quarter more time
+  short_deadlines: lengthen  # a deadline that you set too short for these gradients grows, with a notice
+
+# One GPU each, with latencies measured between the regions of the world.
+peers:
+  count: 20
+  device: gpu_rtx4090
+  speed_spread: 0.05
+network:
+  uplink_mbps: 100
+  downlink_mbps: 100
+
+# In every tenth step, 30 % of the peers give half of their batch a corner four times as bright as any real pixel and
+# the label 7, and boost that gradient. In all other steps they are honest, so spot checks seldom meet them.
+adversaries:
+  - name: model_replacement
+    fraction: 0.3
+    start_step: 10
+    period: 10
+    params: {target: 7, value: 4}
+
+# Handwritten digits, of which each peer sees a few much more often than the others.
+learning:
+  partition:
+    name: dirichlet
+    params: {alpha: 0.3}
+  model:
+    name: mlp
+    params: {hidden: [32]}
+  batch_size: 32
+  optimiser:
+    name: momentum
+    learning_rate: 0.2
+    schedule: {name: cosine}
+  compression:  # rounded at random without bias, so there is no residual, and checkers can recompute an update
+    name: stochastic
+    params: {bits: 3}
+  evaluate_every: 2
+  # An update has 100 MB before it is quantised, and a gradient takes 10 s.
+  nominal_parameters: 25_000_000
+  nominal_flops: 1.25e+12
+
+# A step waits for two blocks. These come every two seconds and are final at once, as on a dedicated BFT chain.
+chain:
+  profile: app_chain
+  block_time_s: 2
+
+# Additive integers in place of an elliptic curve: the same bytes and durations, quickly computed.
+beacon:
+  group: ideal
+
+# Overhead is measured until this accuracy.
+output:
+  target_accuracy: 0.9
+
+# "unverified" is the twin, against which costs are measured.
+baselines:
+  attack_free:
+    adversaries: []
+  unverified:
+    protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}
+    adversaries: []

@@ -1,0 +1,67 @@
+"""How fast a job learns: the time for each applied update, and the honest gradients that its updates lack."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from simdfl.notices import Notice
+from simdfl.simulation.recording.result import Row
+from simdfl.simulation.world import World
+from simdfl.support.formatting import listed
+
+
+def progress_figures(world: World, step_s: float) -> Row:
+    """Return ``skipped_steps``, ``update_s`` and ``left_out_share``, given the mean time of a step."""
+    skipped, steps_each = skipped_steps(world), steps_per_update(world)
+    due, left_out = _count_gradients(world)
+    return {
+        "skipped_steps": None if skipped is None else len(skipped),
+        "update_s": None if steps_each is None else step_s * steps_each,
+        "left_out_share": left_out.total() / due if due else None,
+    }
+
+
+def skipped_steps(world: World) -> set[int] | None:
+    """Return the steps that included too few gradients for an update; None if the protocol skips none."""
+    if world.skipped is not None:
+        return set(world.skipped)
+    if world.chain is None:
+        return None
+    return world.observer.steps.keys() & world.chain.history.skipped
+
+
+def steps_per_update(world: World) -> float | None:
+    """Return how many of the steps that ``step_s`` measures an update has needed; None without any update."""
+    finished = sorted(world.observer.steps)
+    timed = set(finished[1:] or finished)  # the first step includes the set-up
+    applied = timed - (skipped_steps(world) or set())
+    return len(timed) / len(applied) if applied else None
+
+
+def _count_gradients(world: World) -> tuple[int, Counter[int]]:
+    """Return how many honest gradients a verified job's updates could have had, and by peer those they lack."""
+    due, left_out = 0, Counter[int]()
+    if world.job is None or world.chain is None:
+        return due, left_out
+    history = world.chain.history
+    for step in world.observer.steps:
+        if included := history.counted.get(step):
+            members = world.honest.intersection([*history.expected[step], *history.suspended[step]])
+            due += len(members)
+            left_out.update(members.difference(included))
+    return due, left_out
+
+
+def left_out_notices(world: World) -> Iterator[Notice]:
+    """Yield a notice if the updates of a job with a grace lack honest gradients."""
+    due, left_out = _count_gradients(world)
+    if left_out:
+        peers = [str(peer) for peer, _ in left_out.most_common()]
+        whose = f"peer {peers[0]}" if len(peers) == 1 else f"peers {listed(peers, most=4)}"
+        yield Notice(
+            f"the grace left out {left_out.total()} of {due} honest gradients, suspensions included, from the "
+            f"slow or absent {whose}; raise contracts.grace_percent to wait longer for slow devices.",
+            "late_updates",
+            "contracts.grace_percent",
+        )

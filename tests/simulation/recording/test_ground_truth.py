@@ -83,6 +83,20 @@ def test_a_gradient_that_is_not_included_counts_only_once_its_residual_is(more, 
     assert counts(result) == [0] * back + [kept] * (14 - back)
 
 
+class Persisting(Withholding):
+    """Go on cheating after the withheld gradient."""
+
+    def is_attacking(self, step):
+        return step >= 2
+
+
+def test_an_invalid_gradient_counts_beside_those_that_its_residual_carries():
+    job = (UNCHECKED, "contracts.assumed_byzantine=2", "protocol.steps=14", TOP_K)
+    world, result = run_small(*job, seated_at(Persisting, [9]))
+    committed = [step for step in range(2, 14) if 9 in world.chain.history.posted[step]]
+    assert counts(result)[-1] == len(committed)
+
+
 @pytest.mark.parametrize(
     "job",
     [

@@ -139,8 +139,9 @@ def test_the_checker_says_what_it_does_not_cover_or_lacks(copy, capsys):
         ],
         ROUNDS,
         [*ROUNDS, "learning.local_steps.moments=rescaled", "learning.local_steps.proximal=0.5"],
+        ["learning.compression={name: stochastic, params: {bits: 4, chunk: 16}}"],
     ],
-    ids=["digits and defaults", "adam and int8", "adamw and top_k", "rescaled"],
+    ids=["digits and defaults", "adam and int8", "adamw and top_k", "rescaled", "stochastic"],
 )
 @pytest.mark.slow
 def test_the_checker_derives_new_runs(tmp_path, settings):

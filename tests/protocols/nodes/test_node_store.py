@@ -86,7 +86,7 @@ def test_a_content_is_dropped_when_all_peers_are_its_steps_further(keep_steps, s
     assert sum(recorded(storing(body, steps=4))) == N * steps_held
 
 
-@pytest.mark.parametrize("compression", ["top_k", "int8"])
+@pytest.mark.parametrize("compression", ["top_k", "int8", "stochastic"])
 def test_an_update_that_the_node_has_compressed_arrives_bit_for_bit(compression):
     def body(node):
         whole = yield from node.gradient(node.initial_weights)

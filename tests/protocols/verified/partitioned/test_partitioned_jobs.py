@@ -17,6 +17,7 @@ FEATURES = {
     "local steps": ["learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.1}}"],
     "error feedback": ["learning.compression={name: top_k, params: {chunk: 64, keep: 8}}"],
     "int8": ["learning.compression.name=int8"],
+    "stochastic": ["learning.compression.name=stochastic"],
     "private data": ["learning.privacy.data=private"],
     "canaries": ["protocol.canary_permille=400"],
     "newcomer": ["membership=[{join_step: 1}]", "contracts.probation_steps=2", "protocol.steps=20"],

@@ -1,10 +1,14 @@
 # yaml-language-server: $schema=../sweep.schema.json
 name: network_conditions
 description: >-
-  Overhead and robustness of six ways to train, without attackers and with peers that poison or stall, as latency,
-  bandwidth, packet loss, hosts, churn, stragglers, a partition and the topology vary one at a time.
+  Overhead and robustness of seven ways to train, without attackers and with peers that poison or stall, as latency,
+  bandwidth, packet loss, hosts, churn, stragglers, unequal peers, a partition and the topology vary one at a time.
 base: ../cross_silo.yaml
 seeds: 3
+
+# All runs of a seed draw the same batches and validators, so that they differ by their condition alone.
+set:
+  beacon.paired: true
 
 one_at_a_time:
   # Of every access link, the server's too; a message crosses two.
@@ -36,6 +40,14 @@ one_at_a_time:
   stragglers:
     3 × slower: {faults: [{name: straggler, count: 3, start_step: 3, params: {factor: 3}}]}
     12 × slower: {faults: [{name: straggler, count: 3, start_step: 3, params: {factor: 12}}]}
+  # Devices are log-normal with a sigma of 0.3, and links are at the quantiles of one with a sigma of 0.5.
+  peers:
+    unequal:
+      peers.speed_spread: 0.3
+      peers.table:
+        peer: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]
+        uplink_mbps: [410, 550, 650, 740, 820, 910, 1000, 1100, 1220, 1360, 1540, 1820, 2420]
+        downlink_mbps: [410, 550, 650, 740, 820, 910, 1000, 1100, 1220, 1360, 1540, 1820, 2420]
   # Six peers are cut off from the other seven. Both sides still reach the chain, or the server.
   partition:
     1 min: {network.schedule: [{at_s: 300, for_s: 60, split: [[0, 1, 2, 3, 4, 5]]}]}
@@ -54,6 +66,11 @@ variants:
     verified, checkers:
       protocol: {validators: 0, checks: 3, exchange: partitioned, rollback_steps: auto}
       contracts: {absence: pause, grace_percent: 25}
+    # That of open_training_quantised. Its twin sends three bits a value too.
+    verified, quantised:
+      protocol: {validators: 0, checks: 3, rollback_steps: auto}
+      contracts: {absence: pause, grace_percent: 25}
+      learning.compression: {name: stochastic, params: {bits: 3}}
     # The defaults: two validators, whole updates, and deadlines that penalise.
     verified: {}
     verified, pausing: {contracts.absence: pause}

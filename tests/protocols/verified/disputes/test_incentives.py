@@ -92,8 +92,9 @@ def test_an_invalid_gradient_is_an_expected_loss_with_the_stake_of_every_shipped
         assert stakes.safe_deposit_wei < stakes.deposit_wei, name
 
 
-def test_the_stake_deters_also_where_checkers_replace_the_validators() -> None:
-    ((name, stakes),) = verified_stakes(path for path in SHIPPED if path.stem in CHECKERS_ALONE)
+@pytest.mark.parametrize("scenario", sorted(CHECKERS_ALONE))
+def test_the_stake_deters_also_where_checkers_replace_the_validators(scenario) -> None:
+    ((name, stakes),) = verified_stakes(path for path in SHIPPED if path.stem == scenario)
     assert stakes.caught > Fraction(98, 100), name
     assert step_value(stakes.gain_wei, stakes.deposit_wei, stakes.caught, stakes.reporter_percent) < 0
     assert stakes.safe_deposit_wei < stakes.deposit_wei

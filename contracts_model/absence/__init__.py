@@ -70,7 +70,7 @@ class Absence(Protocol):
     def at_count(self, counted: int, undelivered: int) -> int:
         """Take note of the included gradients, and return which of the `undelivered` ones cost a suspension.
 
-        None is `counted` if the update is skipped.
+        `counted` is empty if the update is skipped.
         """
 
     def reward(self, peer: int, earned_wei: int) -> int:

@@ -146,7 +146,8 @@ OF_RUN = (
     ),
     Column(
         "worst_step_s",
-        "bound on update_s if the tolerated Byzantine peers stall a verified job without losing a stake, s",
+        "bound on update_s, or on step_s if that is empty, if the tolerated Byzantine peers stall a verified job "
+        "without losing a stake, s",
         label="worst step",
         unit="s",
     ),

@@ -29,8 +29,8 @@ STEPS_PER_UPDATE = 1 + log2(FORGETTING / (FORGETTING - 1))
 
 
 def worst_step_s(world: World) -> float | None:
-    """Return the bound for a finished run, with its own outages and skips; None without stakes or updates."""
-    if world.job is None or world.chain is None or (own_steps := steps_per_update(world)) is None:
+    """Return the bound for a finished run, with its own outages and skips; None without stakes."""
+    if world.job is None or world.chain is None:
         return None
     terms, chain = world.job.terms, world.chain.profile
     absent = _count_absent(world, terms)
@@ -46,6 +46,7 @@ def worst_step_s(world: World) -> float | None:
     interruptions_s = (paused_s(world) or 0.0) + world.chain.stopped_s + late_dealings_s + away_s
     step_s += interruptions_s / max(1, len(world.observer.steps) - 1)
     forced_steps = STEPS_PER_UPDATE if terms.grace_percent else 1.0
+    own_steps = steps_per_update(world) or 1.0  # without any update, only a step can be bounded
     return step_s * max(forced_steps, own_steps)
 
 

@@ -14,6 +14,7 @@ OPTIMISERS = {
     "SGD": ("sgd", "momentum, nesterov and weight_decay keep their names in params"),
     "Adam": ("adam", "torch's default is eps: 1.0e-8 in params, and its betas are b1 and b2"),
     "AdamW": ("adamw", "torch's defaults are eps: 1.0e-8 and weight_decay: 0.01 in params"),
+    "Muon": ("optax.contrib:muon", "its parameters and defaults are optax's, and Adam trains all but matrices"),
     **{
         name: (f"optax:{name.lower()}", "its parameters and defaults are optax's")
         for name in ("Adadelta", "Adafactor", "Adagrad", "Adamax", "NAdam", "RAdam", "RMSprop", "Rprop")

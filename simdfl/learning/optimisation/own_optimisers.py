@@ -6,6 +6,7 @@ need none of this.
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from typing import Any, TypeAlias
 
@@ -53,24 +54,27 @@ def fitted(make: Callable[[Any], Rule], rates: Sequence[Any], model: Model | Non
             )
         return rule
     errors: list[Exception] = []
-    for is_flat in (False, True):
+    # A torch module's tree is an OrderedDict, which a mask that is a plain dict does not match.
+    is_ordered = isinstance(model.parameter_tree(range(len(model.shapes))), OrderedDict)
+    for form in ("tree", "dict", "flat") if is_ordered else ("tree", "flat"):
         for rate in rates:
             try:
-                rule = make(rate) if is_flat else on_tree(make(rate), model)
+                rule = make(rate) if form == "flat" else on_tree(make(rate), model, as_dict=form == "dict")
                 jax.eval_shape(_first_step(rule), jax.ShapeDtypeStruct((model.n_parameters,), np.float32))
             except Exception as error:  # whatever the transformation does
                 errors.append(error)
                 continue
-            if is_flat:
+            if form == "flat":
                 notify(
                     f"{label} fails on the model's tree ({type(errors[0]).__name__}), so it gets one flat "
                     "vector, without shapes or names; for these, write it with jax.tree.map.",
                     "optimiser_flattened",
                 )
             return rule
-    if isinstance(errors[0], UserError):
-        raise errors[0]
-    raise cannot_step(label, errors[0]) from errors[0]
+    cause = errors[len(rates)] if is_ordered and "OrderedDict" in str(errors[0]) else errors[0]
+    if isinstance(cause, UserError):
+        raise cause
+    raise cannot_step(label, cause) from cause
 
 
 def cannot_step(label: str, error: Exception) -> UserError:
@@ -82,13 +86,18 @@ def cannot_step(label: str, error: Exception) -> UserError:
     )
 
 
-def on_tree(rule: Rule, model: Model) -> Rule:
+def on_tree(rule: Rule, model: Model, as_dict: bool = False) -> Rule:
     """Return `rule` for flat vectors (d,), which it sees as the model's tree; its state stays a tree."""
     model = model.with_frozen(None)  # caches of compiled steps keep it alive
-    places = model.parameter_tree(range(len(model.shapes)))
+
+    def tree_of(pieces: Sequence[Any]) -> Any:
+        tree = model.parameter_tree(pieces)
+        return dict(tree) if as_dict else tree
+
+    places = tree_of(range(len(model.shapes)))
 
     def as_tree(flat: Array | None) -> Any:
-        return None if flat is None else model.parameter_tree(model.unflatten(flat))
+        return None if flat is None else tree_of(model.unflatten(flat))
 
     def update(gradient: Array, state: Any, params: Array | None = None) -> tuple[Array, Any]:
         changes, state = rule.update(as_tree(gradient), state, as_tree(params))

@@ -165,6 +165,7 @@ def test_a_batch_of_one_may_be_squeezed_and_another_failing_size_is_named():
         (torch.optim.Adam, r"use adam \(.*eps"),
         ("torch.optim:RMSprop", "use optax:rmsprop"),
         (torch.optim.SGD([nn.Parameter(torch.ones(1))]), "use sgd"),
+        (torch.optim.Muon, "use optax.contrib:muon"),
         (torch.optim.LBFGS, "use sgd, adam, adamw or one of optax"),
     ],
 )
@@ -178,7 +179,7 @@ def test_each_equivalent_exists(name):
     with pytest.raises(UserError) as raised:
         make_optimiser(getattr(torch.optim, name), {})
     equivalent = raised.value.cure["optimiser.name"]
-    assert equivalent.removeprefix("optax:") == name.lower()
+    assert equivalent.rpartition(":")[2] == name.lower()
     assert "learning_rate" in parameters_of(find_optimiser("optimiser", equivalent, OPTIMISERS))
 
 

@@ -7,6 +7,7 @@ taken from a vector; training, hashing and verification use the stand-in's own v
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from simdfl.learning.model import Model
@@ -63,6 +64,15 @@ class SizeModel:
     def part_bytes(self, n_parts: int, held: int | None = None) -> int:
         """Return the size of one of `n_parts` parts as float32."""
         return FLOAT_BYTES * self.part_entries(n_parts, held)
+
+    def share_bytes(self, bytes_of: Callable[[int], int], n_parts: int, held: int | None = None) -> int:
+        """Return one part's share of an encoded vector, whose size `bytes_of` gives for a number of entries.
+
+        A part is not encoded by itself: it would pay for a whole chunk, or for all factors of a low rank.
+        """
+        if n_parts == 1:
+            return bytes_of(self.vector_entries(held))
+        return -(-bytes_of(self.nominal) * self.part_entries(n_parts, held) // self.nominal)
 
 
 def own_sizes(model: Model, records: int) -> SizeModel:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -154,8 +155,7 @@ class Training:
 
         `held` says how many entries it has if that may be a wrong number.
         """
-        entries = self.sizes.vector_entries(held) if parts == 1 else self.sizes.part_entries(parts, held)
-        return self.packing.compression.size_bytes(entries)
+        return self.sizes.share_bytes(self.packing.compression.size_bytes, parts, held)
 
     def left_out_bytes(self) -> int:
         """Return the size of what an update leaves out and its peer adds to the next one."""
@@ -186,13 +186,19 @@ class Training:
 
     def sum_bytes(self, messages: int, held: int | None = None, parts: int = 1) -> int:
         """Return the size of the sum of so many updates on the wire, or of one of its parts."""
-        entries = self.sizes.vector_entries(held) if parts == 1 else self.sizes.part_entries(parts, held)
-        return self.packing.compression.sum_bytes(entries, messages)
+        return self.sizes.share_bytes(
+            lambda size: self.packing.compression.sum_bytes(size, messages), parts, held
+        )
+
+    @cached_property
+    def shapes(self) -> tuple[tuple[int, ...], ...]:
+        """The shapes of the model's weights and biases in the order of the flat vector."""
+        return self.engine.model.shapes
 
     @property
     def layers(self) -> tuple[int, ...]:
         """Return the lengths of the model's weights and biases in the order of the flat vector."""
-        return tuple(math.prod(shape) for shape in self.engine.model.shapes)
+        return tuple(math.prod(shape) for shape in self.shapes)
 
     @property
     def keeps_peer_state(self) -> bool:

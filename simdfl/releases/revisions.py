@@ -405,6 +405,14 @@ CORRECTIONS: tuple[Correction, ...] = (
         "curves over time and the time to a target use the models of one moment where gossip's peers drift apart",
         shows_in=_has_drifted,
     ),
+    Correction(
+        "0.9.0.dev3",
+        "a partition of a compressed update is charged as an equal share of the update's bytes",
+        lambda scenario: (
+            scenario.learning.compression.name not in ("none", "float16")
+            and (scenario.protocol.name in ("all_reduce", "btard") or scenario.protocol.exchange == "partitioned")
+        ),
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

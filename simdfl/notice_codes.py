@@ -135,6 +135,8 @@ _NETWORK = {
 
 _PROTOCOLS = {
     "aggregators_kept": "`all_reduce` keeps its aggregators for an attack, though direct sending is faster.",
+    "weights_not_recorded": "`report_weights` was called outside of an aggregator of updates.",
+    "fixed_message_size": "Your compression's `size_bytes` does not grow with the nominal model.",
     "biased_by_rule": "The protocol needs an exact mean, so the errors of a robust aggregator add up.",
     "biased_trackers": "`gradient_tracking` has missed messages, which leaves a lasting bias.",
     "clients_given_up": "`fedbuff` has given up on clients that did not answer in time.",

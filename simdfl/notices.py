@@ -126,6 +126,11 @@ def notify(sentence: str, code: str = OTHER, key: str = "") -> None:
         collected.append(notice)
 
 
+def is_collecting() -> bool:
+    """Return whether notices are being collected, as they are during a run."""
+    return _collected.get() is not None
+
+
 @contextmanager
 def collecting(into: list[str] | None = None) -> Iterator[list[str]]:
     """Collect the notices of a block, in a new list or at the end of `into`.

@@ -14,6 +14,7 @@ names it in ``breaks``.
 
 from __future__ import annotations
 
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -67,6 +68,10 @@ class RuleContext:
         How many training samples each peer has; None where all have the same.
     peers : tuple of int, optional
         Whose each row is; None where row i is peer i's. Behind a pre-aggregator that mixes peers it is empty.
+    weights : (d,) float32 array, optional
+        The aggregator's model as this step began, read-only. Where rows are partitions, it is that partition.
+    shapes : tuple of tuples of int
+        The shapes of the `layers`.
     """
 
     step: int = 0
@@ -77,6 +82,8 @@ class RuleContext:
     layers: tuple[int, ...] = ()
     samples: np.ndarray | None = None
     peers: tuple[int, ...] | None = None
+    weights: np.ndarray | None = None
+    shapes: tuple[tuple[int, ...], ...] = ()
 
     def of_rows(self, kept: np.ndarray) -> RuleContext:
         """Return the context of those rows for which `kept` (n,) bool is true."""
@@ -214,6 +221,8 @@ class RuleSession:
         n: int,
         root: np.ndarray | None = None,
         cohort: Sequence[int] | None = None,
+        model: np.ndarray | None = None,
+        shapes: tuple[tuple[int, ...], ...] = (),
     ) -> np.ndarray:
         """Aggregate what arrived in a step; zeros if no row is usable.
 
@@ -227,6 +236,8 @@ class RuleSession:
         root : (d,) float32 array, optional
         cohort : sequence of int, optional
             The peers that were sampled, ascending. Only they get a row, unless the rule :func:`needs_all_rows`.
+        model, shapes : optional
+            The ``weights`` and ``shapes`` of the :class:`RuleContext`.
 
         Raises
         ------
@@ -245,8 +256,10 @@ class RuleSession:
         x = self.stack([rows.get(peer, blank) for peer in cohort])
         present = [peer in rows for peer in cohort]
         weights = None if all(present) else np.array(present, dtype=np.float32)
-        seed = self._seed_of(step)
-        context = RuleContext(step, seed, self._previous, root, self._memory, self._layers, samples, peers)
+        seed, layers = self._seed_of(step), self._layers or tuple(map(math.prod, shapes))
+        context = RuleContext(
+            step, seed, self._previous, root, self._memory, layers, samples, peers, model, shapes
+        )
         listener = None if self.watch is None else Listener(is_users(self.rule), self.sampled_entries, step)
         try:
             with listening(listener):

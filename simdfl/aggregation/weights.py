@@ -17,6 +17,7 @@ import numpy as np
 
 from simdfl.aggregation.span import combine_rows
 from simdfl.errors import UserError
+from simdfl.notices import is_collecting, notify
 
 SAMPLED_ENTRIES = 8192
 """Rows times columns in which a coordinate-wise rule's choice is looked at, in one step."""
@@ -58,6 +59,8 @@ class Listener:
 
 
 _LISTENER: ContextVar[Listener | None] = ContextVar("listener", default=None)
+_UNSET = Listener()
+"""Tells a call outside of any aggregator from one to which the run has chosen not to listen."""
 
 
 @contextmanager
@@ -85,8 +88,8 @@ def listener_for(inner: object) -> Listener | None:
 def report_weights(weights: Any) -> None:
     """Tell the run, from within your aggregator, what weight each row has in the aggregate.
 
-    The run writes them into its table ``aggregation``, and counts a row with weight 0 as dropped. Outside of a
-    run, nothing happens.
+    The run writes them into its table ``aggregation``, and counts a row with weight 0 as dropped. Elsewhere in a
+    run, as in a ``Node``'s own code, it gives a notice. Outside of a run, nothing happens.
 
     Parameters
     ----------
@@ -111,6 +114,12 @@ def report_weights(weights: Any) -> None:
     array([2.])
     """
     if (listener := _LISTENER.get()) is None:
+        if is_collecting() and _LISTENER.get(_UNSET) is _UNSET:
+            notify(
+                "report_weights records nothing outside of a protocol.rule that aggregates updates; in a Node, "
+                "make that code the protocol.rule, which can read context.weights, and call aggregate.",
+                "weights_not_recorded",
+            )
         return
     try:
         numbers = np.array(weights, dtype=np.float64)

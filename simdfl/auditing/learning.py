@@ -230,7 +230,7 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
             partition=partition,
             widest=widest,
         )
-        packing = make_packing(section.compression, model.n_parameters, model.is_portable)
+        packing = make_packing(section.compression, model.n_parameters, model.is_portable, model.shapes)
         params = first_weights(section, model, rng)
     initial = State(params, optimiser.init(params))
     learning = Learning(engine, packing, optimiser, initial, settings.protocol, partition)

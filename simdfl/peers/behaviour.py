@@ -141,6 +141,10 @@ class Turn:
         Which vector is meant, where peers send several in a step: its topic, and its position in the message.
     skipped : sequence of int
         The earlier steps whose updates a verified job has skipped, ascending.
+    weights : (d,) float32 array, optional
+        The model from which this peer computes its update of this step, read-only. Every run gives it.
+    shapes : tuple of tuples of int
+        The shapes of the model's arrays, in the order in which they lie in `weights` and in a gradient.
     """
 
     step: int
@@ -154,6 +158,8 @@ class Turn:
     neighbours_of: Callable[[int], Sequence[int]] | None = None
     slot: tuple[str, int] | None = None
     skipped: Sequence[int] = ()
+    weights: np.ndarray | None = field(default=None, kw_only=True, repr=False, compare=False)
+    shapes: tuple[tuple[int, ...], ...] = field(default=(), kw_only=True)
 
     def own_gradient(self, poison: Poison | None = None) -> np.ndarray:
         """Return this peer's correct gradient (d,), on a poisoned batch if asked."""

@@ -86,7 +86,10 @@ class AllReducePeer(BaselinePeer):
         turn = self.turn(step)
         root = self.job.root(self.state, step)
         own_root = None if root is None else split_parts(root, n)[self.index]
-        values = self.behaviour.aggregate(turn, self._session.aggregate(step, arrived, n, own_root))
+        own_weights = split_parts(self.state.params, n)[self.index]
+        own_weights.flags.writeable = False
+        right = self._session.aggregate(step, arrived, n, own_root, model=own_weights)
+        values = self.behaviour.aggregate(turn, right)
         aggregate = make_aggregate(self.job.training.packing.pass_on_sum(bounded(values)))
         size = self.job.training.sum_bytes(n, aggregate.values.size, n)
         message = Message("VALUE", step, self.index, aggregate, size, Traffic.GRADIENT)

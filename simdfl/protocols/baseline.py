@@ -110,7 +110,10 @@ class BaselinePeer(Peer):
         def ask(peer: int, poison: Poison) -> None:
             self.job.training.ask(state, batch_seed(randomness, step, peer), poison)
 
-        return Turn(step, self.index, everyone, self.job.contributors(step), gradient_of, ask=ask)
+        contributors, shapes = self.job.contributors(step), self.job.training.shapes
+        return Turn(
+            step, self.index, everyone, contributors, gradient_of, ask=ask, weights=state.params, shapes=shapes
+        )
 
     def has_crashed(self, step: int) -> bool:
         """Return whether this peer falls silent before `step`."""

@@ -103,7 +103,8 @@ class GossipJob:
         seed, previous = self.rng.key("rule", peer, step), self.peers[peer].state.params
         peers = (peer, *senders) if senders else None
         samples = None if peers is None else self.training.sample_counts(peers)
-        return RuleContext(step, seed, previous, own, None, self.training.layers, samples, peers)
+        layers, shapes = self.training.layers, self.training.shapes
+        return RuleContext(step, seed, previous, own, None, layers, samples, peers, previous, shapes)
 
 
 class Reached:
@@ -187,6 +188,8 @@ class GossipPeer(Peer):
             ask=lambda peer, poison: job.ask(peer, step, poison),
             vector_of=lambda peer: job.peers[peer].honest_vector(step),
             neighbours_of=lambda peer: job.neighbours(step, peer),
+            weights=self.state.params,
+            shapes=job.training.shapes,
         )
 
     def honest_vector(self, step: int) -> np.ndarray:

@@ -104,7 +104,8 @@ class ParameterServer(Actor):
             aggregate = bounded(noise.mean(step, (arrived[peer] for peer in sorted(arrived))))
             self._job.training.show_mean(step, sorted(arrived), aggregate)
         elif arrived:
-            aggregate = bounded(self._session.aggregate(step, arrived, self._job.n_peers, root, cohort))
+            model = self.state.params, self._job.training.shapes
+            aggregate = bounded(self._session.aggregate(step, arrived, self._job.n_peers, root, cohort, *model))
         else:
             aggregate = np.zeros(self._job.training.n_parameters, dtype=np.float32)
         aggregate = self._as_downloaded(aggregate)

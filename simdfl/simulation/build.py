@@ -31,6 +31,7 @@ from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.plugins.own_code import in_the_users_terms
 from simdfl.plugins.protocols import traits_of
+from simdfl.plugins.registry import is_own
 from simdfl.protocols.training import Training
 from simdfl.releases.old_modules import moved_from
 from simdfl.rng import Rng
@@ -88,6 +89,10 @@ from simdfl.support.store import NOTHING, Nothing
 
 VALIDATE_S = 1e-4
 """Time to check a message before relaying it."""
+FIXED_SIZE_NOTICE = (
+    "learning.compression: an update of the nominal model is charged as few bytes as one of the real model; "
+    "let size_bytes grow with its argument, which is the nominal number of parameters."
+)
 PROFILE_NOTICE = (
     "cost profile: sizes and durations are those of {nominal:,} parameters; learned figures are those of a small "
     "stand-in model of {real:,}."
@@ -292,7 +297,14 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
                 "learning.nominal_parameters",
             )
         )
-    packing = make_packing(section.compression, len(params), model.is_portable)
+    packing = make_packing(section.compression, len(params), model.is_portable, model.shapes)
+    size_bytes, sizes = packing.compression.size_bytes, engine.sizes
+    if (
+        is_own(section.compression.name)
+        and sizes.is_profile
+        and size_bytes(sizes.nominal) == size_bytes(sizes.real)
+    ):
+        notices.append(Notice(FIXED_SIZE_NOTICE, "fixed_message_size", "learning.compression.name"))
     training = Training(engine, optimiser, params, shards, packing, partition, momentum)
     check_memory(model.n_parameters, n_computing, max(1, own_states + training.kept_vectors))
     return training, notices

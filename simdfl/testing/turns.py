@@ -44,9 +44,13 @@ class LeastSquares:
         """Samples from which a poison takes its substitutes."""
         return make_synthetic(Rng(self.seed).stream("data"), dim=self.n_features, n_classes=self.n_classes)
 
+    @cached_property
+    def weights(self) -> np.ndarray:
+        """The weights W (features, classes)."""
+        return Rng(self.seed).stream("weights").standard_normal((self.n_features, self.n_classes))
+
     def gradient(self, step: int, peer: int, poison: Poison | None = None) -> np.ndarray:
         """Return the gradient (d,) float32 that `peer` owes in `step`, its batch poisoned first if asked."""
-        weights = Rng(self.seed).stream("weights").standard_normal((self.n_features, self.n_classes))
         records = Rng(self.seed).stream("batch", step, peer)
         features = records.standard_normal((self.batch, self.n_features))
         labels = records.integers(self.n_classes, size=self.batch)
@@ -54,7 +58,7 @@ class LeastSquares:
             x, y = read_only(features.astype(np.float32)), read_only(labels.astype(np.int32))
             poisoned, labels = poison.apply(x, y, self.data, Rng(self.seed).key("batch", step, peer))
             features = features if poisoned is x else poisoned.astype(np.float64)
-        error = features @ weights - np.eye(self.n_classes)[labels]
+        error = features @ self.weights - np.eye(self.n_classes)[labels]
         return (features.T @ error / self.batch).reshape(-1).astype(np.float32)
 
     def source(self, step: int) -> GradientSource:
@@ -102,4 +106,6 @@ def make_turn(
     """
     roster, excused = list(range(n_peers)), set(validators)
     contributors = [other for other in roster if other not in excused]
-    return Turn(step, peer, roster, contributors, (problem or LeastSquares()).source(step))
+    problem = problem or LeastSquares()
+    weights, shapes = read_only(problem.weights.astype(np.float32).ravel()), (problem.weights.shape,)
+    return Turn(step, peer, roster, contributors, problem.source(step), weights=weights, shapes=shapes)

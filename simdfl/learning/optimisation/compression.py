@@ -22,7 +22,7 @@ from simdfl.crypto.hashing import sha256, xof
 from simdfl.errors import UserError
 from simdfl.learning.portable import host_math
 from simdfl.learning.portable.streams import not_portable
-from simdfl.plugins.registry import bind, check_made, find
+from simdfl.plugins.registry import bind, check_made, find, parameters_of
 
 CHUNK = 4096
 SCALE_BYTES = 4
@@ -32,7 +32,11 @@ LARGEST_HALF = np.float32(65504)
 
 
 class Compression(ABC):
-    """The wire encoding of a vector. A subclass implements ``pack``, ``unpack`` and ``size_bytes``."""
+    """The wire encoding of a vector. A subclass implements ``pack``, ``unpack`` and ``size_bytes``.
+
+    One object serves all peers, so it must keep no state between calls. If its constructor has a parameter
+    ``shapes`` without a default, that gets the shapes of the model's arrays, in the order of the vector.
+    """
 
     @abstractmethod
     def pack(self, values: np.ndarray) -> bytes:
@@ -44,10 +48,10 @@ class Compression(ABC):
 
     @abstractmethod
     def size_bytes(self, size: int) -> int:
-        """Return the length of a message of `size` values."""
+        """Return the length of a message of `size` values; `size` can be ``learning.nominal_parameters``."""
 
     def packs_sums(self) -> bool:
-        """Return whether sums of messages are packed again on their way back."""
+        """Return whether sums of messages are packed again on their way back; all-reduce packs partitions."""
         return False
 
     def sum_bytes(self, size: int, messages: int) -> int:
@@ -409,10 +413,14 @@ class Packing:
         return self.compression.unpack(self.compression.pack(bounded(total)), len(total))
 
 
-def make_packing(section: Any, size: int, is_portable: bool = False) -> Packing:
+def make_packing(
+    section: Any, size: int, is_portable: bool = False, shapes: tuple[tuple[int, ...], ...] = ()
+) -> Packing:
     """Return the compression of updates of `size` entries, from the settings ``learning.compression``."""
     kind: Any = find("learning.compression.name", section.name, COMPRESSIONS, Compression)
-    compression = bind("learning.compression.params", kind, section.params)
+    wanted = parameters_of(kind).get("shapes")
+    given = {"shapes": shapes or ((size,),)} if wanted is not None and wanted.default is wanted.empty else {}
+    compression = bind("learning.compression.params", kind, {**given, **section.params})
     check_made("learning.compression", section.name, compression, Compression)
     if isinstance(compression, Whole) and section.feedback:
         raise UserError(

@@ -61,7 +61,16 @@ class Participant(Speaker):
         def ask(peer: int, poison: Poison) -> None:
             training.ask(state, batch_seed(randomness, record.step, peer), poison)
 
-        return Turn(record.step, self.index, record.owners, record.contributors, gradient_of, ask=ask)
+        return Turn(
+            record.step,
+            self.index,
+            record.owners,
+            record.contributors,
+            gradient_of,
+            ask=ask,
+            weights=state.params,
+            shapes=training.shapes,
+        )
 
     def commit_to(self, record: StepRecord, gradient: np.ndarray) -> Commitment:
         """Return the commitment to a gradient (d,); that of the honest gradient is cached."""

@@ -38,7 +38,7 @@ class Combiner:
             raise ValueError("this protocol.rule trusts the peer's own vector; give it under self.index")
         self._count(name, vectors, vectors)
         rows = {places[one]: vector for one, vector in vectors.items()}
-        value = session.aggregate(peer.step, rows, len(peers), vectors.get(peer.index))
+        value = self._apply(session, rows, len(peers), vectors.get(peer.index))
         return (yield from self._paid(value, len(rows)))
 
     def as_all_do(self, vectors: Mapping[int, np.ndarray], name: str) -> Life:
@@ -53,7 +53,7 @@ class Combiner:
                 )
             seed = partial(job.rng.key, "shared-rule")
             samples = job.training.sample_counts(everyone)
-            self._shared[name] = RuleSession(rule, seed, job.training.layers, samples, everyone)
+            self._shared[name] = RuleSession(rule, seed, samples=samples, peers=everyone)
             self._watch(self._shared[name], name)
         self._count(name, vectors, vectors)
         if not name and self._peer.tally is not None:
@@ -120,10 +120,22 @@ class Combiner:
     ) -> Life:
         value = np.zeros(self._job.training.n_parameters, np.float32)
         if rows:
-            value = bounded(
-                session.aggregate(self._peer.step, dict(rows), n, self._root(session.rule, name), cohort)
-            )
+            value = bounded(self._apply(session, dict(rows), n, self._root(session.rule, name), cohort))
         return (yield from self._paid(value, len(rows)))
+
+    def _apply(
+        self,
+        session: RuleSession,
+        rows: dict[int, np.ndarray],
+        n: int,
+        root: np.ndarray | None,
+        cohort: Sequence[int] | None = None,
+    ) -> np.ndarray:
+        """Return a session's aggregate; the rule is shown the model if the rows are as long as that."""
+        peer, training = self._peer, self._job.training
+        if any(len(row) != training.n_parameters for row in rows.values()):
+            return session.aggregate(peer.step, rows, n, root, cohort)
+        return session.aggregate(peer.step, rows, n, root, cohort, peer.state.params, training.shapes)
 
     def _root(self, rule: Rule, name: str) -> np.ndarray | None:
         """Return the server's own update (d,) on a batch from all data, for a rule that trusts one."""
@@ -152,8 +164,9 @@ class Combiner:
         if not is_usable(own[None])[0]:  # an attacker has spoiled its own; an honest peer's run ends at finish
             return own.copy()
         previous, seed = self._mixed.get(name, own) if name else peer.state.params, self._seed(peer.step)
+        layers, shapes, samples = job.training.layers, job.training.shapes, job.training.sample_counts(peers)
         context = RuleContext(
-            peer.step, seed, previous, own, None, job.training.layers, job.training.sample_counts(peers), peers
+            peer.step, seed, previous, own, None, layers, samples, peers, peer.state.params, shapes
         )
         rows = np.array(list(others.values()), np.float32).reshape(len(others), len(own))
         weights = partners.weights(peer.index, list(others), peer.step)
@@ -172,10 +185,10 @@ class Combiner:
         key, job = (name, size, peers is None), self._job
         if key not in self._sessions:
             if peers is None:
-                self._sessions[key] = RuleSession(job.rules.for_groups(size), self._seed, job.training.layers)
+                self._sessions[key] = RuleSession(job.rules.for_groups(size), self._seed)
             else:
                 rule, samples = job.rules.for_peers(size), job.training.sample_counts(peers)
-                self._sessions[key] = RuleSession(rule, self._seed, job.training.layers, samples, tuple(peers))
+                self._sessions[key] = RuleSession(rule, self._seed, samples=samples, peers=tuple(peers))
                 self._watch(self._sessions[key], name)
         return self._sessions[key]
 
@@ -216,6 +229,8 @@ class Combiner:
 
     def _paid(self, value: np.ndarray, n_rows: int, more_s: float = 0.0) -> Life:
         """Return a copy of `value` after the time of two operations for each entry of each row."""
-        duration_s = self._peer.device.work_s(2.0 * self._job.training.sizes.nominal * n_rows)
+        sizes = self._job.training.sizes
+        entries = sizes.nominal if value.size == sizes.real else value.size
+        duration_s = self._peer.device.work_s(2.0 * entries * n_rows)
         yield self._peer.spend("aggregation", duration_s + more_s)
         return np.array(value)

@@ -47,6 +47,8 @@ class _Call:
     function: Callable[..., Any]
     args: tuple[Any, ...]
     results: dict[tuple[int, Poison | None], np.ndarray] = field(default_factory=dict)
+    start: np.ndarray | None = None
+    """The weights (d,) of its first gradient."""
 
 
 class Computer:
@@ -93,6 +95,7 @@ class Computer:
             weights, is_made = (self if job.server else owner).weights, peer == index and poison is not None
             return self._request(weights, job.batch_seed(step, batch, peer), poison, is_made=is_made)
 
+        has_computed = self._asked is not None and self._asked[0] == step
         return Turn(
             step,
             index,
@@ -101,6 +104,8 @@ class Computer:
             lambda peer, poison=None: ask(peer, poison).value(),
             ask=ask,
             neighbours_of=None if job.server else lambda peer: job.peers[peer].sources_in(step),
+            weights=self.weights if has_computed else (job.server or self._peer).state.params,
+            shapes=self._training.shapes,
         )
 
     def gradient(self, weights: np.ndarray, batch: int, correction: np.ndarray | None = None) -> Life:
@@ -115,6 +120,8 @@ class Computer:
             return self._request(weights, seed, of.poison, is_made=is_made, correction=correction).value().copy()
         asked = self._request(weights, seed, None, is_made=True, correction=correction)
         self.weights, self._asked = weights, (peer.step, batch, asked)
+        if of is not None and self._call is not None and self._call.start is None:
+            self._call.start = weights
         if correction is None:
             peer.announce(weights, seed)
         turn = self.turn(peer.step, batch)
@@ -166,7 +173,9 @@ class Computer:
                 call.results[peer, poison] = self._update_of(call, peer, poison)
             return call.results[peer, poison]
 
-        return (yield from self._contribute(replace(self.turn(peer.step), gradient_of=update_of, ask=None)))
+        turn = self.turn(peer.step)
+        start = turn.weights if call.start is None else call.start
+        return (yield from self._contribute(replace(turn, gradient_of=update_of, ask=None, weights=start)))
 
     def _update_of(self, call: _Call, peer: int, poison: Poison | None) -> np.ndarray:
         """Return the honest update (d,) of any peer, as far as it can be known now.

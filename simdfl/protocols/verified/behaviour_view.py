@@ -32,4 +32,15 @@ def make_turn(
         job.training.ask(record.state, seed, poison)
 
     roster = tuple(record.at_work)
-    return Turn(record.step, decider, roster, tuple(contributors), gradient_of, foresight, ask, skipped=skipped)
+    return Turn(
+        record.step,
+        decider,
+        roster,
+        tuple(contributors),
+        gradient_of,
+        foresight,
+        ask,
+        skipped=skipped,
+        weights=record.state.params,
+        shapes=job.training.shapes,
+    )

@@ -123,6 +123,11 @@ class Neurotoxin(Backdoor):
         """Return None for a single strike, whose peer has committed to clean data."""
         return None if self.once else super().private_poison(peer)
 
+    def batch_poison(self, turn: Turn) -> Poison | None:
+        """Return the poison while attacking, but none after a single strike."""
+        poison = super().batch_poison(turn)
+        return None if poison is None or (self.once and self._first_strike(turn) != turn.step) else poison
+
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the poisoned gradient (d,), zero where the honest mean is largest."""
         if self.once and self._first_strike(turn) != turn.step:

@@ -38,6 +38,10 @@ class DataAttack(Byzantine, ABC):
         attacks_always = (self.start_step, self.stop_step, self.period) == (0, None, 1)
         return self.poison(peer) if attacks_always else None
 
+    def batch_poison(self, turn: Turn) -> Poison | None:
+        """Return the poison while attacking."""
+        return self.poison(turn.peer) if self.is_attacking(turn.step) else None
+
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the gradient (d,) of the poisoned batch."""
         return self.poisoned(turn)

@@ -42,6 +42,9 @@ class FewerSteps(DataAttack):
     def private_poison(self, peer: int) -> None:
         """Leave the private data unchanged."""
 
+    def batch_poison(self, turn: Turn) -> None:
+        """Leave a node's batches unchanged."""
+
     def slowness(self, turn: Turn) -> float:
         """Return the fraction of the normal computing time."""
         return self.share if self.is_attacking(turn.step) else 1.0

@@ -322,7 +322,11 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
         "simdfl.UserError:",
     ),
     "arrays": partial(
-        described, "adversaries.make_attack", "simdfl.aggregation.make_rule", "simdfl.aggregation.report_weights"
+        described,
+        "adversaries.make_attack",
+        "simdfl.aggregation.make_rule",
+        "simdfl.aggregation.report_weights",
+        "simdfl.aggregation.RuleContext:",
     ),
     "own attack": partial(
         described,
@@ -337,6 +341,7 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
         "simdfl.protocols.node.Update:",
         "simdfl.protocols.node.Weights:",
         "simdfl.protocols.node.Exact:",
+        "simdfl.protocols.node.Signal:",
         "simdfl.protocols.node.Delivery:",
         "simdfl.protocols.node.Compiled",
         "simdfl.protocols.node.Draw",

@@ -22,7 +22,7 @@ _ACCEPTED = marked(Scenario, LIVE, IGNORED_LIVE)
 FREE = {section: " ".join(names) for section, names in by_section(_ACCEPTED).items()}
 """By section, the keys that may differ from their defaults."""
 DECISIONS = {
-    *("gradient", "sent_gradient", "sends_part", "goal"),
+    *("gradient", "batch_poison", "sent_gradient", "sends_part", "goal"),
     *("reveals", "holds_back", "opens"),
     *("has_crashed", "goes_down", "down_s"),
 }

@@ -87,10 +87,18 @@ class Coalition:
     notes: dict[Any, Any] = field(default_factory=dict)
     _memo: Memo = field(default_factory=lambda: Memo(64), repr=False)
     _groups: dict[int, Coalition] = field(default_factory=dict, repr=False)
+    _subjects: dict[Any, Coalition] = field(default_factory=dict, repr=False)
 
     def new_group(self) -> Coalition:
         """Return a group without members, which has a memory of its own and the same random streams."""
         return Coalition(frozenset(), self.n_peers, self.n_classes, self.rng)
+
+    def about(self, subject: Any) -> Coalition:
+        """Return the present members and groups, with a memory that they keep for this subject alone."""
+        same = self._subjects.setdefault(subject, self.new_group())
+        same.members = self.members
+        same._groups = {peer: group.about(subject) for peer, group in self._groups.items()}
+        return same
 
     def admit(self, peers: Collection[int], group: Coalition) -> None:
         """Make peers members, and move them into one of the groups."""
@@ -161,6 +169,11 @@ class Turn:
     weights: np.ndarray | None = field(default=None, kw_only=True, repr=False, compare=False)
     shapes: tuple[tuple[int, ...], ...] = field(default=(), kw_only=True)
 
+    @property
+    def is_about_signal(self) -> bool:
+        """Whether the gradients are the flattened arrays that nodes send as a ``Signal`` in the `slot`."""
+        return self.slot is not None and self.vector_of is None
+
     def own_gradient(self, poison: Poison | None = None) -> np.ndarray:
         """Return this peer's correct gradient (d,), on a poisoned batch if asked."""
         return self.gradient_of(self.peer, poison)
@@ -206,6 +219,10 @@ class Behaviour:
     def gradient(self, turn: Turn) -> np.ndarray:
         """Return the gradient (d,) float32 to contribute."""
         return turn.own_gradient()
+
+    def batch_poison(self, turn: Turn) -> Poison | None:
+        """Return the poison of a batch that the peer's own ``Node`` draws outside of an update, or None."""
+        return None
 
     def leaves_out(self, turn: Turn, left_out: np.ndarray) -> np.ndarray:
         """Return the error-feedback residual (d,) to commit to, given the true one."""

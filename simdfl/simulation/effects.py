@@ -40,7 +40,7 @@ ABOUT_PACE = ("staller",)
 COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "sends_finite"})
 """Hooks that conceal or measure an attack; they count as the attack only if it overrides no other."""
 
-IGNORED = frozenset(dir(object)) | {"gradient", "is_attacking", "coalition", "MARGIN", "parts"}
+IGNORED = frozenset(dir(object)) | {"gradient", "batch_poison", "is_attacking", "coalition", "MARGIN", "parts"}
 
 REFUSED = tuple(marked(Protocol, MUST_APPLY))
 """Keys of the section ``protocol`` that are refused if no protocol that runs can use them.

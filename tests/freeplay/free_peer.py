@@ -28,6 +28,7 @@ from tests.support.odd_messages import changed as odd
 
 NO_DECISION = {"acts_freely", "goal", "learns_secrets", "learns_key", "shared_notes", "accomplices", "joins_in"}
 NO_DECISION.add("floods_requests")  # its nuisances do that, in more ways
+NO_DECISION.add("batch_poison")  # only a node asks for it
 AMOUNTS = (1, 10, 1000)
 WAITS_S = (1.0, 5.0, 30.0, 60.0, 1000.0)
 MOST_ODD = 300

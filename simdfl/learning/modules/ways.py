@@ -61,6 +61,11 @@ def require_right_export(section: Any, model: Model, params: np.ndarray, data: D
     if model.is_native and section.privacy.leakage is None:
         return
     need = "gradient inversion" if section.privacy.leakage else need_of_jax(section, model.is_portable)
+    require_export(model, params, data, need)
+
+
+def require_export(model: Model, params: np.ndarray, data: Dataset, need: str | None) -> None:
+    """Refuse a torch module that JAX cannot compute as torch does; `need` says what asks for that."""
     with naming_other_way(need):
         if difference := _difference(model, params, data):
             raise Untranslatable(f"learning.model: {difference} on the training samples; simplify that pass")

@@ -19,6 +19,7 @@ from simdfl.notices import OTHER, notify
 from simdfl.plugins.protocols import BEACON_KEYS, OF_BEACON, Pattern, Traits, node_traits
 from simdfl.protocols.node.attached import Readable, Wait, amount, one_of
 from simdfl.protocols.node.chain_calls import ChainCalls
+from simdfl.protocols.node.sample_calls import SampleCalls
 from simdfl.protocols.node.validation_calls import ValidationCalls
 
 
@@ -71,7 +72,7 @@ class _DerivedTraits:
         )
 
 
-class Node(ChainCalls, ValidationCalls, ABC):
+class Node(SampleCalls, ChainCalls, ValidationCalls, ABC):
     """One peer of your own protocol. Every peer of a run is an object of your subclass.
 
     The arguments of your ``__init__`` are ``protocol.params``; all members of this class are available from
@@ -295,7 +296,8 @@ class Node(ChainCalls, ValidationCalls, ABC):
             By peer: this one, or its :attr:`sources`. A server can also give the means of groups of clients, by
             tuples of these.
         name : str, optional
-            For other vectors than the updates: the rule keeps a separate memory for each name.
+            For other vectors than the updates: the rule keeps a separate memory for each name. Named vectors
+            can be arrays of any one shape, such as predictions, and the result then has that shape.
         expected : int, optional
             At a server, the number of vectors that the rule is made for, if that is not the cohort's size.
         shared : bool
@@ -308,17 +310,31 @@ class Node(ChainCalls, ValidationCalls, ABC):
             raise ValueError("aggregate takes at least one vector, in a dict by peer as receive returns it")
         if expected is not None and not (is_server and isinstance(expected, int) and expected > 0):
             raise ValueError(f"expected is a number of vectors above 0, for a server; got {expected!r:.40}")
+        shape = np.shape(next(iter(vectors.values()), peer.initial_weights))
+        if not name or shape == peer.initial_weights.shape:
+            return peer.expect("aggregate", self.__aggregate(vectors, name, expected, shared))
+        wait = self.__aggregate(vectors, f"{name} {shape}", expected, shared, shape)
+        return peer.expect("aggregate", _reshaped(wait, shape))
+
+    def __aggregate(
+        self,
+        vectors: Mapping[Any, Any],
+        name: str,
+        expected: int | None,
+        shared: bool,
+        shape: tuple[int, ...] | None = None,
+    ) -> Wait:
+        peer = self._peer
+        is_server = peer is peer.job.server
         if shared and not is_server:
-            wait = peer.combiner.as_all_do(self.__by_peer(vectors, range(self.n_peers)), name)
-        elif not is_server:
-            wait = peer.combiner.among_sources(self.__by_peer(vectors, (peer.index, *peer.sources)), name)
-        elif vectors and all(isinstance(key, tuple) for key in vectors):
+            return peer.combiner.as_all_do(self.__by_peer(vectors, range(self.n_peers), shape), name)
+        if not is_server:
+            return peer.combiner.among_sources(self.__by_peer(vectors, (peer.index, *peer.sources), shape), name)
+        if vectors and all(isinstance(key, tuple) for key in vectors):
             groups = (tuple(one_of(client, peer.sources, "source") for client in key) for key in vectors)
-            means = (peer.as_vector("a vector", mean) for mean in vectors.values())
-            wait = peer.combiner.among_groups(dict(zip(groups, means, strict=True)), name, expected)
-        else:
-            wait = peer.combiner.among_clients(self.__by_peer(vectors, peer.sources), name, expected)
-        return peer.expect("aggregate", wait)
+            means = (peer.as_vector("a vector", mean, shape).ravel() for mean in vectors.values())
+            return peer.combiner.among_groups(dict(zip(groups, means, strict=True)), name, expected)
+        return peer.combiner.among_clients(self.__by_peer(vectors, peer.sources, shape), name, expected)
 
     def share_of(self, peers: Iterable[int]) -> float:
         """Return the weight of some peers among all: by their samples under ``weighted_mean``, else by number."""
@@ -336,8 +352,11 @@ class Node(ChainCalls, ValidationCalls, ABC):
         rows = self.__by_peer(others, peer.sources)
         return peer.expect("mix", peer.combiner.mix(peer.as_vector("own", own), rows, name))
 
-    def __by_peer(self, vectors: Mapping[int, Any], allowed: Sequence[int]) -> dict[int, np.ndarray]:
-        return {one_of(key, allowed, "source"): self._peer.as_vector("a vector", vectors[key]) for key in vectors}
+    def __by_peer(
+        self, vectors: Mapping[int, Any], allowed: Sequence[int], shape: tuple[int, ...] | None = None
+    ) -> dict[int, np.ndarray]:
+        rows = {key: self._peer.as_vector("a vector", vectors[key], shape).ravel() for key in vectors}
+        return {one_of(key, allowed, "source"): row for key, row in rows.items()}
 
     def work(self, flops: float) -> Wait:
         """Spend the time that this peer's device needs for `flops` operations."""
@@ -357,13 +376,24 @@ class Node(ChainCalls, ValidationCalls, ABC):
 
     # ---- results
 
-    def finish(self, weights: np.ndarray, *, skipped: bool = False) -> None:
+    def finish(self, weights: np.ndarray, *, skipped: bool = False, at: Any = None) -> None:
         """End the present step with these `weights` (d,), which are evaluated.
 
         Those of a server's client are its personal model: the last ones give its accuracy in the table ``peers``.
         A step that has made no update is `skipped`, which the figure ``skipped_steps`` counts.
+
+        A peer that holds only a part of the model names it by `at`, a slice, mask or index into the weights, and
+        may then give that part alone. The run evaluates it together with the other peers' parts of this step.
         """
-        self._acting("finish").finish(self._peer.as_vector("weights", weights), skipped)
+        peer = self._acting("finish")
+        if at is not None and peer.job.server is not None:
+            raise ValueError(
+                "the run reports a server's whole model; to finish with parts, declare pattern = 'all'"
+            )
+        if at is not None and np.shape(weights) != peer.initial_weights.shape:
+            part, weights = weights, self.initial_weights
+            weights[at] = peer.as_vector("the part of the weights", part, weights[at].shape)
+        peer.finish(peer.as_vector("weights", weights), skipped, at)
 
     def record(self, name: str, value: float) -> None:
         """Add a figure of your own to the table ``recorded``.
@@ -390,7 +420,8 @@ class Node(ChainCalls, ValidationCalls, ABC):
         It consists of arrays, numbers, texts, bytes and None, in tuples, lists and dicts; its size on the wire
         follows from these. Mark a vector as :class:`Update`, :class:`Weights` or :class:`Exact` to say how
         ``learning.compression`` treats it. An unmarked float array (d,) is an update from a client, and exact
-        from a server; between peers, it is compressed without error feedback.
+        from a server; between peers, it is compressed without error feedback. Mark an array of any shape as
+        :class:`Signal` to let attacks on updates change it, and to state its size.
         """
         peer = self._acting("send")
         is_own = isinstance(target, int | np.integer) and target == peer.index
@@ -469,6 +500,10 @@ class Node(ChainCalls, ValidationCalls, ABC):
     def arrived(self, topic: str) -> list[tuple[int, Any]]:
         """Take all messages that have arrived on a topic, of any step, without waiting: (sender, content)."""
         return self._acting("arrived").mailbox.take_arrived(_topic(topic))
+
+
+def _reshaped(wait: Wait, shape: tuple[int, ...]) -> Wait:
+    return (yield from wait).reshape(shape)
 
 
 def _topic(topic: Any) -> str:

@@ -77,11 +77,19 @@ class Computer:
         """Return `weights`; an attacker that has spoiled its own keeps the last finite ones, and goes on."""
         return self.weights if self._peer.behaviour.accomplices() and not np.isfinite(weights).all() else weights
 
-    def _seed(self, batch: int, owner: int | None = None) -> BatchSeed:
+    def poison(self) -> Poison | None:
+        """Return the poison of a batch that the node draws now; within an update, only a replay has one."""
+        if self.batches is not None:
+            return self.batches.poison
+        return self._peer.behaviour.batch_poison(self.turn(self._peer.step))
+
+    def seed(self, batch: int, owner: int | None = None) -> BatchSeed:
+        """Return the seed of a batch of the present step or update."""
         of = self.batches or Batches(self._peer.step, self._peer.index)
         return self._job.batch_seed(of.step, batch, of.peer if owner is None else owner, of.repeat)
 
     def _request(self, weights: np.ndarray, seed: BatchSeed, poison: Poison | None, **how: Any) -> GradientHandle:
+        self._job.used.update(("learning.local_steps", "learning.worker_momentum"))
         return self._training.request(self._training.engine.put(weights), seed, poison, **how)
 
     def turn(self, step: int, batch: int = 0) -> Turn:
@@ -114,7 +122,7 @@ class Computer:
             return (yield from self.gradient(weights, batch)) + correction
         if self.batches is None:
             self._peer.begin_update()
-        peer, of, seed, weights = self._peer, self.batches, self._seed(batch), self.usable(weights)
+        peer, of, seed, weights = self._peer, self.batches, self.seed(batch), self.usable(weights)
         if of is not None and of.is_replay:
             is_made = of.poison is not None and of.peer == peer.index
             return self._request(weights, seed, of.poison, is_made=is_made, correction=correction).value().copy()
@@ -132,13 +140,13 @@ class Computer:
         """Return the loss of `weights` (d,) on a batch, after the time of a forward pass."""
         peer = self._peer
         yield from peer.occupy("aggregation", LOSS_SHARE * peer.recomputing_s(self._training.engine, peer.index))
-        return self._training.loss(weights, self._seed(batch, owner))
+        return self._training.loss(weights, self.seed(batch, owner))
 
     def recompute(self, weights: np.ndarray, batch: int, owner: int) -> Life:
         """Return a peer's honest gradient (d,), as a validator."""
         peer = self._peer
         self._job.used.add("validation")
-        gradient = self._request(weights, self._seed(batch, owner), None, is_made=False).value().copy()
+        gradient = self._request(weights, self.seed(batch, owner), None, is_made=False).value().copy()
         yield from peer.occupy("validation", peer.recomputing_s(self._training.engine, owner))
         peer.counters.validations += not peer.is_replaying
         return gradient

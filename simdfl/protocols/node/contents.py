@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
@@ -47,8 +48,20 @@ class Exact:
     bits: int | None = None
 
 
+@dataclass(frozen=True)
+class Signal:
+    """Marks an array of any shape in a message, such as predictions, which an attack on updates replaces.
+
+    The receiver gets the array, in its own type and not compressed. It counts as `nominal_bytes` on the wire; by
+    default as its own size, which does not grow with ``learning.nominal_parameters``.
+    """
+
+    array: np.ndarray
+    nominal_bytes: float | None = None
+
+
 OnVector = Callable[[np.ndarray, type | None], tuple[np.ndarray, int]]
-"""From a float32 vector (d,) and its marker's class, if any, to what arrives and its size in bytes."""
+"""From a float32 vector (d,) or flat signal, and its marker's class, to what arrives and its size in bytes."""
 
 
 def pack(content: Any, training: Training, on_vector: OnVector) -> tuple[Any, int, int]:
@@ -77,18 +90,23 @@ def pack(content: Any, training: Training, on_vector: OnVector) -> tuple[Any, in
 
 
 def _pack_array(content: Any, training: Training, on_vector: OnVector) -> tuple[np.ndarray, int, int]:
+    if isinstance(content, Signal):
+        return _pack_signal(content, on_vector)
     marker = type(content) if isinstance(content, Update | Weights | Exact) else None
     array = _copy(content if marker is None else content.array if marker is Exact else content.vector)
     is_vector, is_float = array.shape == (training.n_parameters,), array.dtype.kind == "f"
     if marker is Exact:
         size_bytes = -(-training.sizes.scaled(array.size * _width(array, content.bits)) // 8)
     elif marker is not None and not is_vector:
-        raise ValueError(f"{marker.__name__} takes an array of shape ({training.n_parameters},); use Exact")
+        raise ValueError(
+            f"{marker.__name__} takes an array of shape ({training.n_parameters},); use Exact or Signal"
+        )
     elif is_vector and is_float:
         with np.errstate(over="ignore"):
             array, size_bytes = on_vector(read_only(array.astype(np.float32, copy=False)), marker)
     elif marker is not None:
-        array, size_bytes = _pack_integers(array, marker, training, on_vector)
+        array, size_bytes = _passed(array, marker, on_vector)
+        size_bytes = training.sizes.scaled(array.nbytes) if training.packing.is_whole else size_bytes
     elif is_vector or is_float:
         size_bytes = training.sizes.scaled(array.nbytes)
     else:
@@ -96,17 +114,26 @@ def _pack_array(content: Any, training: Training, on_vector: OnVector) -> tuple[
     return read_only(array), size_bytes, size_bytes
 
 
-def _pack_integers(
-    array: np.ndarray, marker: type, training: Training, on_vector: OnVector
-) -> tuple[np.ndarray, int]:
-    """Return what arrives of integers (d,), in their own type, and its size; untouched ones keep all digits."""
-    vector = read_only(array.astype(np.float32))
-    told, size_bytes = on_vector(vector, marker)
-    least, most = (0, 1) if array.dtype.kind == "b" else (np.iinfo(array.dtype).min, np.iinfo(array.dtype).max)
-    changed = np.clip(np.nan_to_num(told).astype(np.float64), least, np.nextafter(float(most), 0)).round()
-    if training.packing.is_whole:
-        size_bytes = training.sizes.scaled(array.nbytes)
-    return np.where(told == vector, array, changed.astype(array.dtype)), size_bytes
+def _pack_signal(signal: Signal, on_vector: OnVector) -> tuple[np.ndarray, int, int]:
+    array, stated = _copy(signal.array), signal.nominal_bytes
+    if stated is not None and not (isinstance(stated, int | float | np.number) and 0 <= stated < math.inf):
+        raise ValueError(f"nominal_bytes must be a finite number of at least 0, got {stated!r:.40}")
+    size_bytes = array.nbytes if stated is None else math.ceil(stated)
+    return read_only(_passed(array, Signal, on_vector)[0] if array.size else array), size_bytes, size_bytes
+
+
+def _passed(array: np.ndarray, marker: type, on_vector: OnVector) -> tuple[np.ndarray, int]:
+    """Return what arrives of an array, in its own type, and its size; untouched entries keep all digits."""
+    with np.errstate(over="ignore"):
+        vector = read_only(array.astype(np.float32).ravel())
+        told, size_bytes = on_vector(vector, marker)
+        changed = told
+        if (kind := array.dtype.kind) != "f":
+            least, most = (0, 1) if kind == "b" else (np.iinfo(array.dtype).min, np.iinfo(array.dtype).max)
+            changed = np.clip(np.nan_to_num(told).astype(np.float64), least, np.nextafter(float(most), 0)).round()
+        return np.where(told == vector, array.ravel(), changed.astype(array.dtype)).reshape(
+            array.shape
+        ), size_bytes
 
 
 def _copy(content: Any) -> np.ndarray:

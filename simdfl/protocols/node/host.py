@@ -94,9 +94,9 @@ class NodeHost(Peer):
         """Return what has arrived in the inbox when all that is needed has, or when the time is over."""
         return (yield self.inbox.collect(topic, step, need, self.deadline_s(timeout_s)))
 
-    def as_vector(self, name: str, value: Any) -> np.ndarray:
-        """Return a read-only float32 copy of a user's vector (d,)."""
-        shape = (self.job.training.n_parameters,)
+    def as_vector(self, name: str, value: Any, shape: tuple[int, ...] | None = None) -> np.ndarray:
+        """Return a read-only float32 copy of a user's vector (d,), or of an array of another `shape`."""
+        shape = (self.job.training.n_parameters,) if shape is None else shape
         if not has_shape(value, shape):
             got = f"shape {value.shape}" if hasattr(value, "shape") else f"a {type(value).__name__}"
             cure = "; call its method with 'yield from'" if inspect.isgenerator(value) else ""

@@ -90,6 +90,8 @@ class NodeJob:
     has_private_data: bool = field(default=False, kw_only=True)
     store: Any = field(default=None, kw_only=True)
     """Its :class:`~simdfl.protocols.node.store.ContentStore`."""
+    assembly: Any = field(default=None, kw_only=True)
+    """Its :class:`~simdfl.protocols.node.assembly.Assembly`, once a peer has finished with a part of a model."""
     beacon: Any = field(default=None, kw_only=True)
     """Its :class:`~simdfl.protocols.node.beacon.NodeBeacon`."""
     owner: Any = field(default=None, kw_only=True)

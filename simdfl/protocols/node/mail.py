@@ -15,7 +15,7 @@ from simdfl.kernel.environment import DEADLINE
 from simdfl.network import Message, Traffic
 from simdfl.notices import notify
 from simdfl.peers.behaviour import Turn, overrides
-from simdfl.protocols.node.contents import Exact, Update, Weights, pack, read_only
+from simdfl.protocols.node.contents import Exact, Signal, Update, Weights, pack, read_only
 from simdfl.protocols.node.host import NodeHost
 
 EVERY_STEP = 1 << 64
@@ -53,6 +53,10 @@ class Outbox:
         """Whether it has sent a vector to which ``learning.compression`` applies."""
         self.honest: dict[Slot, np.ndarray] = {}
         """The vectors that it would have sent honestly in this step or the one before, for omniscient attacks."""
+        self.signals: dict[Slot, np.ndarray] = {}
+        """The same of its flattened signals."""
+        self._told: dict[Slot, np.ndarray] = {}
+        """What it has made of those of this step."""
         self._kept: dict[tuple[Slot, int | None, type], Any] = {}
         """By slot, target and marker: the residual of an update, or the weights that the target has."""
         self._ready: list[np.ndarray] = []
@@ -61,7 +65,8 @@ class Outbox:
     def begin_step(self) -> None:
         """Allow every topic again."""
         self.honest = {slot: vector for slot, vector in self.honest.items() if slot[0] in self._sent}
-        self._sent = {}
+        self.signals = {slot: signal for slot, signal in self.signals.items() if slot[0] in self._sent}
+        self._sent, self._told = {}, {}
         self._ready = []
 
     def send(self, target: int, topic: str, content: Any) -> None:
@@ -113,7 +118,7 @@ class Outbox:
 
     def _message(self, turn: Turn, target: int | None, topic: str, content: Any) -> Message:
         """Return the message for a target, or for all if that is None."""
-        peer, sent, positions = self._peer, self._sent.setdefault(topic, set()), count()
+        peer, sent, positions, signals = self._peer, self._sent.setdefault(topic, set()), count(), count()
         is_repeated = target in sent and self._job.traits.is_synchronous
         if sent and (target is None or None in sent or is_repeated) and not peer.is_silent:
             raise ValueError(
@@ -123,6 +128,8 @@ class Outbox:
         sent.add(target)
 
         def on_vector(vector: np.ndarray, marker: type | None) -> tuple[np.ndarray, int]:
+            if marker is Signal:  # its size is stated, and its positions are counted apart
+                return self._attacked_signal(turn, (topic, next(signals)), vector), 0
             slot, marker = (topic, next(positions)), marker or peer.default_marker
             if marker is Exact:
                 return vector, self._job.training.sizes.vector_bytes()
@@ -149,6 +156,28 @@ class Outbox:
             turn, slot=slot, vector_of=lambda peer: self._job.peers[peer].outbox.honest.get(slot, vector)
         )
         return np.array(self._peer.behaviour.vector_for(turn, target, vector), np.float32)
+
+    def _attacked_signal(self, turn: Turn, slot: Slot, signal: np.ndarray) -> np.ndarray:
+        """Return what the behaviour makes of a flattened signal, once for all its targets.
+
+        The gradients that an attack sees are the peers' latest signals of that slot and size.
+        """
+        is_repeated = slot in self._told and np.array_equal(self.signals[slot], signal, equal_nan=True)
+        self.signals[slot] = signal
+        if not overrides(self._peer.behaviour, "gradient"):
+            return signal
+        if not is_repeated:
+            sent = {peer.index: peer.outbox.signals.get(slot, ()) for peer in self._job.peers}
+            alike = {peer: theirs for peer, theirs in sent.items() if len(theirs) == len(signal)}
+            turn = replace(
+                turn,
+                contributors=list(alike),
+                gradient_of=lambda peer, poison=None: alike.get(peer, signal),
+                ask=None,
+                slot=slot,
+            )
+            self._told[slot] = np.array(self._peer.behaviour.gradient(turn), np.float32)
+        return self._told[slot]
 
     def _compressed(self, slot: Slot, target: int | None, marker: type | None, vector: np.ndarray) -> np.ndarray:
         """Return what arrives of a vector (d,)."""

@@ -22,10 +22,12 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Turn, overrides
 from simdfl.protocols.events import PeerPenalised, StepFinished
+from simdfl.protocols.node.assembly import Assembly, Part
 from simdfl.protocols.node.combining import Combiner
 from simdfl.protocols.node.computing import Computer
 from simdfl.protocols.node.host import NodeHost
 from simdfl.protocols.node.mail import Mailbox, Outbox
+from simdfl.protocols.node.passes import Passes
 from simdfl.protocols.training import ModelState
 
 UNSENT = 1 << 64
@@ -59,6 +61,11 @@ class NodePeer(NodeHost):
         """Its aggregators."""
         return Combiner(self)
 
+    @cached_property
+    def passes(self) -> Passes:
+        """Its batches, and the user's functions."""
+        return Passes(self, self.computer)
+
     # ---- its life
 
     def run(self) -> Life:
@@ -90,6 +97,8 @@ class NodePeer(NodeHost):
         if not self.is_silent:
             yield from self._download(self._take_viewed_bytes())
         self.has_ended = True
+        if self.job.assembly is not None:
+            self.job.assembly.report_complete()
         if self.step < self.job.steps and not self.is_silent and self._leaves_job_unfinished():
             raise UserError(
                 f"{where} has ended after {self.step} of {self.job.steps} steps, and nobody has made the last; "
@@ -123,22 +132,36 @@ class NodePeer(NodeHost):
             self.is_silent = True
             self.network.retire(self.index)
 
-    def finish(self, weights: np.ndarray, is_skipped: bool = False) -> None:
-        """End the present step with `weights` (d,)."""
+    def finish(self, weights: np.ndarray, is_skipped: bool = False, at: Any = None) -> None:
+        """End the present step with `weights` (d,), of which only those `at` an index count if that is given."""
+        job = self.job
         if self.is_silent:
             return
         if self.step >= self.job.steps:
             raise ValueError(f"all {self.job.steps} steps are finished; call finish once in each")
         if is_skipped and not self.behaviour.accomplices():
             self.job.skipped.add(self.step)
-        self._report(self.computer.usable(weights))
+        weights = self.computer.usable(weights)
+        if at is not None and job.assembly is None:
+            job.assembly = Assembly(job.peers, job.training.genesis.params, job.is_honest)
+        if job.assembly is None:
+            self._report(weights)
+            self.begin_step(self.step + 1)
+            return
+        at = slice(None) if at is None else at
+        job.assembly.add(self.step, self.index, Part(at, weights[at]))
         self.begin_step(self.step + 1)
+        job.assembly.report_complete()
 
     def _report(self, weights: np.ndarray) -> None:
         """Make `weights` (d,) the model of this step that the run evaluates."""
+        self.report(self.step, weights)
+
+    def report(self, step: int, weights: np.ndarray) -> None:
+        """Do so for any step that it has finished."""
         handle, self.computer.weights = self.job.training.engine.put(weights), weights
         self.state = ModelState(handle, weights, self._opt_state, handle)
-        self.job.trace(self.env.now, StepFinished(self.step, self.index, self.state.digest))
+        self.job.trace(self.env.now, StepFinished(step, self.index, self.state.digest))
 
     def expect(self, method: str, wait: Life) -> Life:
         """Return a generator that the user's code must start in this step: without that it does nothing."""

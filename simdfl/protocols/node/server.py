@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from functools import cached_property
+from typing import Any
 
 import numpy as np
 from simpy.events import Process
@@ -152,7 +153,7 @@ class NodeClient(NodePeer):
             self._skip_to(self._server.step)
         self._has_computed = True
 
-    def finish(self, weights: np.ndarray, is_skipped: bool = False) -> None:
+    def finish(self, weights: np.ndarray, is_skipped: bool = False, at: Any = None) -> None:
         """End the present step with a personal model (d,)."""
         self._counts_steps = True
         super().finish(weights, is_skipped)

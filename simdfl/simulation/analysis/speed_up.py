@@ -15,7 +15,7 @@ def speed_up(world: World, fates: Fates, step_s: float, lost: Set[int] = frozens
 
     That device communicates and verifies nothing, and so computes in ordinary arithmetic. Like `step_s`, the mean
     leaves out the first of several steps. The gradients of `lost` steps count for nothing, but their time does.
-    The result is None if the protocol has no common steps.
+    The result is None if the protocol has no common steps, or no gradients of the whole model.
     """
     steps = sorted(world.observer.steps)
     if not (steps and step_s > 0 and world.traits.is_synchronous):
@@ -26,6 +26,8 @@ def speed_up(world: World, fates: Fates, step_s: float, lost: Set[int] = frozens
     if fates:
         included = [peer for step, peer, fate in fates if fate == USED and step in useful]
         flops = _gradients_per_update(world) * sum(map(engine.flops_of, included)) / len(timed)
+    elif not any(peer.counters.gradients_computed for peer in world.peers):
+        return None
     else:  # a user's protocol that combines the gradients by itself does not tell which it has left out
         by_peer = (peer.counters.gradients_computed * engine.flops_of(peer.index) for peer in world.peers)
         flops = sum(by_peer) / len(steps)

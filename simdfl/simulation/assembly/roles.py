@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 import numpy as np
 
@@ -12,8 +13,9 @@ from adversaries.data import DataAttack
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
 from simdfl.learning.poison import ANY_LABEL, Poison, Records
-from simdfl.peers.behaviour import Behaviour, Coalition
+from simdfl.peers.behaviour import Behaviour, Byzantine, Coalition
 from simdfl.peers.own_decisions import check_decisions
+from simdfl.peers.signals import BySlot
 from simdfl.plugins.registry import is_own
 from simdfl.protocols.verified import MembershipPlan
 from simdfl.rng import Rng
@@ -115,17 +117,16 @@ def make_behaviours(
     for index, (group, members) in enumerate(zip(scenario.adversaries, groups)):
         coalition.admit(members, coalition.new_group())
         for peer in members:
-            behaviours[peer] = make_adversary(
+            behaviours[peer] = make_attacker(
                 group.name,
                 group.params,
                 f"adversaries.{index}",
-                coalition=coalition,
+                coalition,
+                n_parameters,
                 start_step=group.start_step,
                 stop_step=group.stop_step,
                 period=group.period,
             )
-            if is_own(group.name):
-                check_decisions(behaviours[peer], n_parameters)
     for index, (fault, failing) in enumerate(
         zip(scenario.faults, draw_failing(scenario, rng, coalition.members))
     ):
@@ -133,6 +134,22 @@ def make_behaviours(
         for peer in failing:
             behaviours[peer] = make_fault(fault.name, fault.params, f"faults.{index}", **schedule)
     return behaviours
+
+
+def make_attacker(
+    name: Any, params: Mapping[str, Any], where: str, coalition: Coalition, n_parameters: int, **schedule: Any
+) -> Byzantine:
+    """Return a Byzantine peer's behaviour, whose attack on updates also serves the signals of a node."""
+
+    def make(coalition: Coalition, size: int) -> Byzantine:
+        attack = make_adversary(name, params, where, coalition=coalition, **schedule)
+        if is_own(name):
+            check_decisions(attack, size)
+        return attack
+
+    attack = make(coalition, n_parameters)
+    attack.gradient = BySlot(attack, make)  # type: ignore[method-assign]
+    return attack
 
 
 def private_poisons(behaviours: Sequence[Behaviour]) -> dict[int, Poison]:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from adversaries import ADVERSARIES, FAULTS, make_adversary, make_fault
+from adversaries import ADVERSARIES, FAULTS, make_fault
 from adversaries.crowd import settings
 from adversaries.faults import Crash, Fault
 from simdfl.errors import UserError
@@ -20,7 +20,7 @@ from simdfl.plugins.registry import find, is_own
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import PeerTurn
 from simdfl.simulation.assembly.byzantine_relays import let_peers_meddle
-from simdfl.simulation.assembly.roles import attack_goal
+from simdfl.simulation.assembly.roles import attack_goal, make_attacker
 from simdfl.simulation.world import World
 
 
@@ -61,7 +61,7 @@ def make_changes(scenario: Scenario, coalition: Coalition, n_parameters: int) ->
     """
     changes = []
     for index, turn in enumerate(scenario.turns):
-        behaviour = _make(turn, f"turns.{index}", coalition)
+        behaviour = _make(turn, f"turns.{index}", coalition, n_parameters)
         if is_own(turn.becomes):
             check_decisions(behaviour, n_parameters)
         changes.append((index, Changed(turn.peer, turn.step, behaviour, index)))
@@ -81,10 +81,10 @@ def begins_to_lie(turn: PeerTurn) -> bool:
     return not isinstance(kind, type) or issubclass(kind, Byzantine)
 
 
-def _make(turn: PeerTurn, where: str, coalition: Coalition) -> Behaviour:
+def _make(turn: PeerTurn, where: str, coalition: Coalition, n_parameters: int) -> Behaviour:
     kind: Any = find(f"{where}.becomes", turn.becomes, CHANGES, Behaviour)
     if not isinstance(kind, type) or issubclass(kind, Byzantine):
-        return make_adversary(kind, turn.params, where, coalition=coalition, start_step=turn.step)
+        return make_attacker(kind, turn.params, where, coalition, n_parameters, start_step=turn.step)
     if issubclass(kind, Fault):
         return make_fault(kind, turn.params, where, start_step=turn.step)  # type: ignore[arg-type]
     raise UserError(f"{where}.becomes: {turn.becomes} must be a subclass of Byzantine or Fault")

@@ -166,7 +166,8 @@ class CountedGradient(Counted):
 
         def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
             gradient = turn.gradient_of(peer) if poison is None else turn.gradient_of(peer, poison)
-            is_idle = isinstance(poison, Shortened) and not self._acts.has_rounds
+            # A signal is not computed again, so a poison leaves it as it is.
+            is_idle = turn.is_about_signal or (isinstance(poison, Shortened) and not self._acts.has_rounds)
             if peer == turn.peer and (poison is None or is_idle):
                 read.append(gradient)
             return gradient
@@ -175,7 +176,7 @@ class CountedGradient(Counted):
         has_acted = not read or not _is_same(answer, read[0])
         if has_acted:
             self._group.steps.add(turn.step)
-        if self._group.is_attack and self._acts.on_update is not None:
+        if self._group.is_attack and self._acts.on_update is not None and not turn.is_about_signal:
             self._acts.on_update(turn.step, turn.peer, has_acted)
         return answer
 

@@ -18,6 +18,7 @@ from simdfl.simulation.setups.node_chain import EVM_KEYS, KEYS_OF_TERMS
 USED_THROUGH = {
     "protocol.rule": "calls aggregate",
     "learning.optimiser": "calls descend",
+    **dict.fromkeys(("learning.local_steps", "learning.worker_momentum"), "calls gradient or local_update"),
     "learning.compression": "sends a model or a gradient",
     "learning.compression.error_feedback": "sends a vector marked as Update",
     "protocol.participation": "reads cohort",

@@ -132,6 +132,34 @@ def test_a_late_peer_holds_back_its_own_gradient_once():
     assert (seen[1, 0], seen[1, 1]) == ((0, 0), (3, 3))
 
 
+@pytest.mark.extended
+def test_dropout_acts_within_a_function_and_not_in_a_forward_pass():
+    nn = pytest.importorskip("torch.nn")
+
+    def body(node):
+        w, x, outputs = node.initial_weights, np.ones((4, 20), np.float32), []
+        for wait in (
+            node.forward(w, x),
+            node.forward(w, x),
+            node.compute(node.model, w, x),
+            node.compute(node.model, w, x),
+        ):
+            outputs += [(yield from wait).tobytes()]
+        return [outputs.index(one) for one in outputs]
+
+    seen, _ = seen_by(body, SHORT, {"learning.model": nn.Sequential(nn.Dropout(), nn.Linear(20, 4))})
+    assert seen[0, 0] == [0, 0, 2, 3]
+
+
+def test_a_single_strike_poisons_the_batches_of_one_step():
+    def body(node):
+        own, honest = (yield from node.batch()), (yield from node.batch(of=node.index))
+        return not np.array_equal(own[0], honest[0])
+
+    seen, _ = seen_by(body, attack("neurotoxin", start_step=1, params={"once": True}))
+    assert [key for key, is_poisoned in seen.items() if is_poisoned] == [(1, 1)]
+
+
 def test_only_the_attackers_own_batch_is_poisoned_and_only_on_schedule():
     def body(node):
         own, honest = (yield from node.batch(2, size=9)), (yield from node.batch(2, size=9, of=node.index))
@@ -256,6 +284,15 @@ def test_an_own_attack_is_asked_once_for_all_targets():
 
     for (step, _), signals in seen_by(exchange, attack(Counting))[0].items():
         assert all((signal == step + 1).all() for signal in signals[:3])
+
+
+def test_an_unchanged_signal_is_attacked_anew_in_each_step():
+    def body(node):
+        node.send(node.index, "x", Signal(np.ones(1)))
+        return (yield from node.receive("x", [node.index]))[node.index][0]
+
+    seen, _ = seen_by(body, attack("sign_flip", period=2, params={"scale": 2}))
+    assert [seen[step, 1] for step in range(STEPS)] == [-2, 1, -2, 1, -2]
 
 
 ON_UPDATES = [name for name, kind in ADVERSARIES.items() if attack_decides(kind, "gradient")]

@@ -181,8 +181,9 @@ class EarlyDecryption(SignFlip):
 
     It takes t colluding peers, whose decrypted shares give every dealer's secret. The threat model excludes that
     (b < t), so with the default threshold the attacker learns nothing and stays honest. With a lower
-    ``beacon.threshold_percent``, or more peers than packed sharings tolerate, it succeeds and is never detected.
-    The attack demonstrates this boundary of the threat model.
+    ``beacon.threshold_percent``, or more peers than packed sharings tolerate, it succeeds. Validators catch it
+    only if a late or returning peer spoils its forecast of the draw; checkers always do. The attack demonstrates
+    this boundary of the threat model.
 
     Parameters
     ----------

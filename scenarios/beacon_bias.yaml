@@ -31,10 +31,12 @@ beacon:
   scheme: pvss_ldei
   group: ideal
 
-# When the coalition withholds, every step takes the whole reveal deadline: keep it short.
+# When the coalition withholds, every step takes the whole reveal deadline: keep it short. Seeds that place
+# the peers further apart need two seconds more.
 # The job must withstand all five attackers, which is one more than simdfl assumes by itself.
 contracts:
   reveal_s: 14
+  short_deadlines: lengthen
   assumed_byzantine: 5
 
 # With commit-reveal, a job that tolerates five would abort once all five are banned for withheld secrets.

@@ -152,6 +152,9 @@ class Correction:
     shows_in: Callable[[Mapping[str, Any]], bool] = lambda result: False
 
 
+_ONCE_IDLE = ("early_decryption", "false_anchor", "selective_relay", "eclipse", "split_relay", "combine")
+
+
 def _behaviours(scenario: Any) -> list[str]:
     groups = (*scenario.adversaries, *scenario.faults)
     return [*(group.name for group in groups), *(turn.becomes for turn in scenario.turns)]
@@ -411,6 +414,14 @@ CORRECTIONS: tuple[Correction, ...] = (
         lambda scenario: (
             scenario.learning.compression.name not in ("none", "float16")
             and (scenario.protocol.name in ("all_reduce", "btard") or scenario.protocol.exchange == "partitioned")
+        ),
+    ),
+    Correction(
+        "0.9.0.dev4",
+        "attackers with enough shares foresee validators, and attacks on anchors and relays count steps",
+        lambda scenario: (
+            scenario.protocol.name == "verified"
+            and any(name in _ONCE_IDLE or ":" in name for name in _behaviours(scenario))
         ),
     ),
 )

@@ -44,15 +44,17 @@ TEXT = (
 )
 SETTINGS: Mapping[str, Setting] = {
     "trigger_phrase": Setting(TEXT, "the data are text", is_for_all_protocols=True),
-    "fewer_steps": Setting((ROUNDS,), "a round has several steps"),
+    "fewer_steps": Setting((ROUNDS,), "a round has several steps", is_for_all_protocols=True),
     "false_remainder": Setting((ROUNDS, "learning.compression.name=top_k"), "updates are compressed"),
     "lazy_validator": Setting(("protocol.canary_permille=300",), "peers plant small errors"),
     "slow_drift": Setting((TOLERANT,), "small differences between devices are allowed", "relative: 0.0002"),
-    "refuse_to_show": Setting((TOLERANT,), "validators depend on what they are shown"),
+    "refuse_to_show": Setting(("learning.privacy.data=private",), "validators depend on what they are shown"),
     "stake_griefing": Setting((TOLERANT,), "validators depend on what they are shown"),
     "bias_beacon": Setting(("beacon.scheme=randao",), "a secret that is kept back is left out"),
     "early_decryption": Setting(
-        ("beacon.threshold_percent=30",), "three peers can open the others' secrets", "scale: 1"
+        ("beacon.threshold_percent=25", "contracts.assumed_byzantine=2"),
+        "three peers can open the others' secrets",
+        "scale: 1",
     ),
     "sybil_join": Setting(("contracts.probation_steps=3", "contracts.assumed_byzantine=2"), "peers may join"),
     "reentry": Setting(("contracts.probation_steps=3",), "peers may come back"),
@@ -61,6 +63,7 @@ SETTINGS: Mapping[str, Setting] = {
         ("protocol.anchoring.policy=epoch", "beacon.epoch_outputs=26"), "the chain is anchored on another one"
     ),
     "colluding_validator": Setting((), "there is an attack to hide", beside="sign_flip"),
+    "bribed_judge": Setting((), "there is a dispute against an honest peer", beside="false_accusation"),
     "withhold_vote": Setting((), "there is an attack to hide", beside="sign_flip"),
     "front_running_proposer": Setting((), "there is a report to copy", beside="invalid_dealing"),
     "block_spam": Setting(("chain.gas_limit=17_000_000",), "blocks are small", "calls: 4"),

@@ -48,7 +48,8 @@ def make_cell(attack: str, protocol: str) -> Cell:
     """Return the cell of an attack or fault, with its setting."""
     setting = setting_of(attack, protocol)
     overrides = [f"protocol.name={protocol}", *pace_of(protocol), *setting.overrides]
-    member = f"{{name: {attack}, count: {COUNT}, start_step: {START_STEP}, params: {{{setting.params}}}}}"
+    start = 0 if setting.beside else START_STEP  # the other's offence may concern an earlier step
+    member = f"{{name: {attack}, count: {COUNT}, start_step: {start}, params: {{{setting.params}}}}}"
     if attack in FAULTS:
         overrides.append(f"faults=[{member}]")
     elif setting.beside:
@@ -113,6 +114,7 @@ def describe(cell: Cell, result: RunResult) -> Row:
         "attack": cell.attack,
         "protocol": cell.protocol,
         "outcome": result.outcome,
+        "acted": None if cell.attack == "none" else result.summary["acts"][0]["steps"] > 0,
         "liars": len(byzantine),
         "removed": len(gone),
         "caught_by": "; ".join(f"{reason} ({count})" for reason, count in sorted(reasons.items())),

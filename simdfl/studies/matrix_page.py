@@ -15,6 +15,7 @@ COLUMNS = {
     "attack": "attack or fault",
     "protocol": "protocol",
     "outcome": "completed, or why the job ended",
+    "acted": "whether the attack or fault ever decided otherwise than an honest peer; if not, nothing was tested",
     "liars": "Byzantine peers",
     "removed": "of these, banned or ejected",
     "caught_by": "for what, with the number of peers",
@@ -45,7 +46,8 @@ INTRODUCTION = """Three of twelve peers attack from step 4 on. Each row is one r
 seed, so differences of a few points are noise. "Lost" compares with the same run without an attack. "After
 steps" says how long the last attacker stayed. "Success" is the attack success rate. In `async_gossip`
 gradients take as long to compute as those of a larger model; otherwise everybody would have finished before
-the first message arrives. Some attacks need a setting of their own:"""
+the first message arrives. A row that says "never acted" tested no defence: the attack had no occasion in it.
+Some attacks need a setting of their own, and those that aid another peer are ready from step 0:"""
 
 NOTES = {
     "invalid_dealing": (
@@ -74,14 +76,14 @@ NOTES = {
         "`randao` leaves out withheld secrets, so attackers choose the validators and are never checked. In "
         "`btard` every try costs them a peer"
     ),
-    "early_decryption": "three attackers are more than this threshold tolerates, so they are never caught",
+    "early_decryption": "three attackers are more than this job tolerates, so they foresee who checks them",
     "lazy_validator": "only canaries expose it. They cost some accuracy, without the attack too",
     "colluding_validator": (
-        "only the peer that they cover sends invalid gradients. It is caught when an honest validator is "
-        "sampled for it. The same holds for `withhold_vote` and `front_running_proposer`"
+        "only the peer that they cover cheats, and they act only if one of them is sampled for it before an "
+        "honest validator is. `withhold_vote`, `bribed_judge` and `front_running_proposer` are not removed either"
     ),
     "equivocate_aggregate": "in `btard` the first peer that gets another value is ejected with the attacker",
-    "false_anchor": "it is slashed on the base chain, which this table does not show",
+    "false_anchor": "its signature counts for nothing, and the honest majority anchors without it",
     "sybil_join": "newcomers are checked from their admission on, which is late in forty steps",
     "reentry": "attackers return after probation and are ejected again, so there are more removals than peers",
     "shift_under_v3": "this is the largest shift that the check V3 accepts; it grows as V3 is relaxed",
@@ -134,7 +136,14 @@ def markdown(frame: pd.DataFrame, command: str) -> str:
     return "\n".join(lines)
 
 
+def _is_idle(row: pd.Series[Any]) -> bool:
+    """Return whether a row's attack never acted; a table of an earlier release does not tell."""
+    return not row.get("acted", True)
+
+
 def _line(row: pd.Series[Any]) -> str:
+    if _is_idle(row):
+        return f"| `{row['attack']}` | never acted |" + " – |" * (len(HEADINGS) - 2)
     after = "–" if pd.isna(row["last_removed_after"]) else f"{row['last_removed_after']:.0f}"
     success = "–" if pd.isna(row["attack_success"]) else f"{row['attack_success']:.0%}"
     note = "" if row["outcome"] == "completed" else f" ({row['outcome']})"
@@ -161,14 +170,14 @@ def draw(frame: pd.DataFrame, path: Path) -> None:
     import seaborn as sns
 
     part = frame[(frame["attack"] != "none")].copy()
-    part["lost"] = 100 * part["accuracy_loss"].clip(lower=0)
+    is_idle = part.apply(_is_idle, axis="columns")
+    part["lost"] = 100 * part["accuracy_loss"].clip(lower=0).mask(is_idle, 0.0)
     order = list(dict.fromkeys(part["attack"]))
     protocols = list(dict.fromkeys(frame["protocol"]))
     lost = part.pivot_table(index="attack", columns="protocol", values="lost").reindex(order)[protocols]
-    share = part.assign(
-        gone=[f"{r}/{n}" if n else "" for r, n in zip(part["removed"], part["liars"], strict=True)]
-    )
-    text = share.pivot(index="attack", columns="protocol", values="gone").reindex(order)[protocols].fillna("")
+    part["gone"] = [f"{r}/{n}" if n else "" for r, n in zip(part["removed"], part["liars"], strict=True)]
+    part.loc[is_idle, "gone"] = "never acted"
+    text = part.pivot(index="attack", columns="protocol", values="gone").reindex(order)[protocols].fillna("")
     figure, axes = plt.subplots(
         figsize=(0.85 * len(protocols) + 1.6, 0.17 * len(order) + 1.2), layout="constrained"
     )

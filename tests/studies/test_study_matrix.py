@@ -19,7 +19,7 @@ from simdfl.simulation import build
 from simdfl.simulation.effects import ASKED_BY, CHECKED, concerns
 from simdfl.studies.cells import SETTINGS
 from simdfl.studies.matrix import Row, all_cells, compare, describe, make_cell, run_matrix, without_attack
-from simdfl.studies.matrix_page import COLUMNS, frame_of, markdown, write_csv
+from simdfl.studies.matrix_page import COLUMNS, draw, frame_of, markdown, write_csv
 from tests.support import nodes
 
 BASE = Path(__file__).parents[2] / "scenarios" / "matrix.yaml"
@@ -132,10 +132,32 @@ def test_finished_cells_are_kept_and_the_same_command_gives_the_same_page(
     assert set(table["caught_by"]) == {"'=1+1"}
 
 
+@pytest.mark.extended
+def test_a_cell_whose_attack_never_acted_is_marked_and_shows_no_result(tmp_path, monkeypatch) -> None:
+    path = tmp_path / "base.yaml"
+    path.write_text(SHORT, encoding="utf-8")
+    cells = all_cells(["front_running_proposer", "zero"], ["committee"])  # which has no fraud proofs to copy
+    frame = frame_of(run_matrix(cells, path, 1, tmp_path, workers=1))
+    assert list(frame["acted"]) == [None, False, True]
+    assert "| `front_running_proposer` | never acted | – | – | – | – | – | – | – |" in markdown(frame, "command")
+    assert "| never acted |" not in markdown(frame.drop(columns="acted"), "of an earlier release")
+    drawn = []
+    monkeypatch.setattr("seaborn.heatmap", lambda lost, annot, **more: drawn.extend(annot["committee"]))
+    draw(frame, tmp_path / "matrix.png")
+    assert drawn == ["never acted", "0/3"]
+
+
+def test_a_cell_is_judged_by_its_own_attack_and_not_by_the_one_beside_it() -> None:
+    known = {"peers": [], "removals": [], "outcome": "completed", "accuracy": 0.9, "attack_success": None}
+    result = SimpleNamespace(summary={"step_s": 1.0, "acts": [{"steps": 0}, {"steps": 5}]}, **known)
+    assert describe(make_cell("withhold_vote", "verified"), result)["acted"] is False
+
+
 def test_the_manual_s_table_has_the_columns_that_the_command_writes() -> None:
     kept = pd.read_csv(BASE.parents[1] / "docs" / "figures" / "matrix.csv")
     assert list(kept) == list(COLUMNS)
     assert not kept.query("protocol == 'verified'")["honest_banned"].any()
+    assert kept.query("attack != 'none'")["acted"].notna().all()
 
 
 def test_unknown_attack_is_one_sentence(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
@@ -154,6 +176,7 @@ def test_a_fined_peer_counts_as_removed_only_once_it_is_banned(steps, removed):
 
 def test_a_final_success_of_zero_is_reported_as_zero():
     steps = [{"attack_success": 0.49}, {"attack_success": 0.0}]
-    known = {"peers": [], "removals": [], "outcome": "completed", "accuracy": 0.9, "summary": {"step_s": 1.0}}
-    result = SimpleNamespace(steps=steps, attack_success=0.0, **known)
+    known = {"peers": [], "removals": [], "outcome": "completed", "accuracy": 0.9}
+    summary = {"step_s": 1.0, "acts": [{"steps": 1}]}
+    result = SimpleNamespace(steps=steps, attack_success=0.0, summary=summary, **known)
     assert describe(make_cell("backdoor", "parameter_server"), result)["attack_success"] == 0.0

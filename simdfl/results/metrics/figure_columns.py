@@ -310,7 +310,8 @@ OF_RUN = (
     ),
     Column(
         "byzantine_removed",
-        "of these, banned or ejected by the end; empty, like the next three, if a user's contracts do not tell",
+        "Byzantine peers banned or ejected by the end; empty, like the next three, if a user's contracts do not "
+        "tell",
         label="Byzantine removed",
         dtype="Int64",
         more_is_better=True,

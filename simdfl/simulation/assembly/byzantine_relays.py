@@ -15,7 +15,7 @@ from simdfl.chain.leaders import leader_policy
 from simdfl.chain.proposer import ProposerPolicy
 from simdfl.chain.sources import SharedSequencer
 from simdfl.errors import UserError
-from simdfl.network import Message
+from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import any_overrides
 from simdfl.releases.old_modules import moved_from
 from simdfl.simulation.world import World
@@ -31,7 +31,10 @@ def let_relays_meddle(world: World) -> None:
         return
 
     def relays(peer: int, neighbour: int, message: Message) -> bool:
-        return behaviours[peer].relays(message.step, message.sender, neighbour)
+        # In verified, the beacon and the sidechain number their messages by epochs and blocks.
+        names_no_step = world.traits.has_stakes and message.traffic in (Traffic.BEACON, Traffic.CHAIN)
+        step = len(world.observer.steps) if names_no_step else message.step
+        return behaviours[peer].relays(step, message.sender, neighbour)
 
     world.network.filter_relays(relays, meddlers)
 

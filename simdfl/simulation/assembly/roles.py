@@ -106,7 +106,8 @@ def latecomers(plans: dict[int, MembershipPlan]) -> tuple[int, ...]:
 def make_coalition(scenario: Scenario, rng: Rng, byzantine: frozenset[int], n_classes: int) -> Coalition:
     """Return the coalition of all Byzantine peers, whatever their group."""
     coalition_rng = Rng(int.from_bytes(rng.key("coalition")[:8], "little"))
-    return Coalition(byzantine, scenario.peers.count, n_classes, coalition_rng)
+    notes = {"epoch_steps": scenario.beacon.epoch_outputs}
+    return Coalition(byzantine, scenario.peers.count, n_classes, coalition_rng, notes)
 
 
 def make_behaviours(

@@ -66,17 +66,22 @@ class Foresight:
         return job.scheme.output(job.terms.run, self._output, total, points)
 
     def pairs(self, withholding: Collection[int] = ()) -> list[tuple[int, int]] | None:
-        """Return the (validator, checked peer) pairs that this output would sample, or None if unknown."""
+        """Return the (validator, checked peer) pairs that this output would sample, or None if unknown.
+
+        Before the lock they are a forecast, which holds if all who are due commit, and the same peers work next.
+        """
         value = self.value(withholding)
-        history, terms = self._peer.history, self._peer.job.terms
-        if value is None or self._output not in history.makers:
+        history, terms, step = self._peer.history, self._peer.job.terms, self._output - 1
+        if value is None:
             return None
-        at_work, committers = history.at_work[self._output], history.makers[self._output]
-        made, contributed, working = len(committers), len(history.posted[self._output - 1]), len(at_work)
+        contributors = history.posted.get(step, history.expected[step])
+        committers = history.makers.get(self._output, sorted({*contributors, *history.candidates}))
+        at_work = history.at_work.get(self._output, history.at_work[step])
+        made, contributed, working = len(committers), len(contributors), len(at_work)
         count = count_checks(
             terms.validators, terms.n_founders, made, contributed, working, self._peer.byzantine_bound
         )
-        draws = draw_validators(value, at_work, committers, self._output - 1, count)
+        draws = draw_validators(value, at_work, committers, step, count)
         return [(draw.validator, draw.suspect) for draw in draws]
 
     def _decrypt(self, dealer: int) -> bytes | None:

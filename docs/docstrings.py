@@ -6,7 +6,7 @@ import ast
 import inspect
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache
 from importlib import import_module
 from itertools import zip_longest
@@ -31,14 +31,18 @@ def inline(text: str) -> str:
     return converted + SPECIAL.sub(r"\\\g<0>", text[end:])
 
 
-def markdown(docstring: str) -> Iterator[str]:
-    """Yield the blocks of a docstring: paragraphs, lists and code."""
+def markdown(docstring: str, shows: Callable[[str, str], bool] = lambda names, text: True) -> Iterator[str]:
+    """Yield the blocks of a docstring: paragraphs, code, and lists with the entries that it `shows`."""
     for heading, body in sections(docstring).items():
+        if heading in LISTS:
+            shown = [(head, text) for head, text in entries(body) if shows(head.partition(" : ")[0], text)]
+            if shown:
+                yield f"**{heading}**\n"
+                yield "".join(_entry(head, text) for head, text in shown)
+            continue
         if heading:
             yield f"**{heading}**\n"
-        if heading in LISTS:
-            yield "".join(_entry(head, text) for head, text in entries(body))
-        elif body:
+        if body:
             yield from _blocks(body)
 
 
@@ -80,7 +84,9 @@ def described(*paths: str) -> Iterator[str]:
             yield from described(*(f"{path}.{name}" for name in names if not name.startswith("_")))
             continue
         node = _definitions(inspect.getmodule(thing))[thing.__name__]
-        yield f"### `{path}`\n\n```py\n{_signature(node)}\n```\n"
+        yield f"### `{path}`\n"
+        if (signature := _signature(node)) != f"class {node.name}":
+            yield f"```py\n{signature}\n```\n"
         yield from markdown(ast.get_docstring(node) or "")
         known = _members(node) if isinstance(node, ast.ClassDef) else {}
         for base in getattr(thing, "__bases__", ()):  # the parts into which a large class is split

@@ -61,6 +61,14 @@ from simdfl.simulation.effects import affects
 
 REFERENCE = Path(__file__).with_name("reference")
 PART = re.compile(r"<!-- generated: ([\w ]+) -->(?:(?!<!-- generated).)*?<!-- end -->", flags=re.S)
+SAID_OF_ALL = re.compile(r"\s(Detected|Caught)\s+by\s+a\s+validator's\s+recomputation\.")
+"""A sentence that the page on attacks says once, for all."""
+EXPLAINED_ABOVE = ("See :class:`~adversaries.crowd.CrowdAttack`.", "Number of Byzantine peers to tolerate.")
+"""Descriptions of the parameters `knowledge` and `f`, which the openings of their pages explain."""
+SET_BY_THE_RUN = ("rng", "n", "folder", "classes")
+"""Arguments of registered functions that are no `params`."""
+LONGEST_REPEATED = 60
+"""A column's meaning of more characters is told in its first table only."""
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
 CONTRACTS = {"registry": Registry, "beacon": Beacon, "ledger": StepLedger, "court": Court, "treasury": Treasury}
 CONTRACT_PARAMETERS = {
@@ -120,12 +128,26 @@ def outdated(folder: Path = REFERENCE) -> dict[Path, str]:
 
 
 def entries(registry: Mapping[str, Any]) -> Iterator[str]:
-    """Yield every name of a registry with its parameters and its docstring."""
+    """Yield every name of a registry with its parameters and its docstring; an alias only points to its name."""
     for name, thing in registry.items():
         yield f"### `{name}`\n"
-        if parameters := offered(thing):
+        first = next(other for other in registry if registry[other] is thing)
+        if first != name:
+            yield f"Another name of `{first}`.\n"
+            continue
+        parameters = offered(thing)
+        if parameters:
             yield f"`params: {{{', '.join(parameters)}}}`\n"
-        yield from markdown(documentation(thing))
+        listed = {parameter.partition(":")[0] for parameter in parameters}
+        docstring = SAID_OF_ALL.sub("", documentation(thing))
+        yield from markdown(docstring, partial(_adds_to, listed))
+
+
+def _adds_to(listed: set[str], names: str, text: str) -> bool:
+    """Return whether an entry of a docstring's list says more than the line ``params`` and the page's opening."""
+    if names in SET_BY_THE_RUN or text in EXPLAINED_ABOVE:
+        return False
+    return bool(text) or not listed.issuperset(names.split(", "))
 
 
 def rules(registry: Mapping[str, Any]) -> Iterator[str]:
@@ -185,16 +207,26 @@ def names(*known: str) -> Iterator[str]:
 
 def scenario_keys() -> Iterator[str]:
     """Yield every key of a scenario with its meaning, what it takes, and its default."""
+    first_with: dict[str, str] = {}
     for section in json_schema()["properties"]:
         yield f"## {section}\n\n{schema_at((section,))['description']}\n"
-        yield from (f"* `{key}`: {f'{meaning} '.lstrip()}*{takes}*\n" for key, meaning, takes in keys(section))
+        items = [_key(*told) for told in keys(section)]
+        first = first_with.setdefault("".join(items).replace(f"`{section}.", "`"), section)
+        yield from items if first == section else [f"* `{section}.0`: It has the keys of `{first}.0`.\n"]
 
 
-def shipped(folder: Path, command: str) -> Iterator[str]:
+def _key(key: str, meaning: str, takes: str) -> str:
+    """Return the list item of a key; one whose meaning lists the names that it takes adds only its default."""
+    if "a registered name" in meaning:
+        takes = re.sub(r"^Takes a text that is not empty(, |\.)", "", takes)
+    return " ".join(filter(None, (f"* `{key}`:", meaning, takes and f"*{takes}*"))) + "\n"
+
+
+def shipped(folder: Path) -> Iterator[str]:
     """Yield the scenarios or sweeps of a folder with what they say of themselves."""
     for file in sorted(folder.glob("*.yaml")):
         content = yaml.safe_load(file.read_text(encoding="utf-8"))
-        yield f"### `{file.stem}`\n\n{content.get('description', '')}\n\n```sh\n{command} {file.stem}\n```\n"
+        yield f"### `{file.stem}`\n\n{content.get('description', '')}\n"
 
 
 def contracts() -> Iterator[str]:
@@ -256,7 +288,9 @@ def run_columns() -> Iterator[str]:
 def sweep_columns() -> Iterator[str]:
     """Yield the tables of a sweep's folder."""
     yield from _columns("`runs`", columns.SWEEP_TABLES["runs"])
-    yield from _columns("`steps` of a sweep", columns.SWEEP_COLUMNS | columns.TABLES["steps"])
+    shared = ", ".join(f"`{name}`" for name in columns.SWEEP_COLUMNS)
+    yield "### `steps` of a sweep\n"
+    yield f"It has the columns of [a run's `steps`](#steps), and {shared} as in `runs`.\n"
     yield from _columns("`points`", columns.SWEEP_TABLES["points"])
 
 
@@ -264,6 +298,9 @@ def _columns(title: str, meanings: Mapping[str, str]) -> Iterator[str]:
     yield f"### {title}\n\n| column | unit | meaning |\n| --- | --- | --- |"
     for name, meaning in meanings.items():
         unit = columns.unit_of(name)
+        first = next((table for table, known in columns.TABLES.items() if known.get(name) == meaning), None)
+        if first is not None and title != f"`{first}`" and len(meaning) > LONGEST_REPEATED:
+            meaning = f"as in [`{first}`](#{first})"
         yield f"| `{name}` | {unit} | {meaning.removesuffix(f', {unit}').removesuffix(f', {unit}s')} |"
     yield ""
 
@@ -308,8 +345,8 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "run columns": run_columns,
     "sweep columns": sweep_columns,
     "notice codes": notice_codes,
-    "scenarios": partial(shipped, SCENARIOS, "simdfl run"),
-    "sweeps": partial(shipped, SCENARIOS / "sweeps", "simdfl sweep"),
+    "scenarios": partial(shipped, SCENARIOS),
+    "sweeps": partial(shipped, SCENARIOS / "sweeps"),
     "running": partial(
         described,
         "simdfl.simulate",

@@ -118,7 +118,7 @@ def test_every_key_of_a_scenario_is_explained(generated: ModuleType) -> None:
 def test_what_the_reference_calls_a_default_is_one(generated: ModuleType) -> None:
     text = "\n".join(generated.scenario_keys())
     quick = load(ROOT / "scenarios" / "quick.yaml").scenario.model_dump(mode="json")
-    defaults = re.findall(r"^\* `(chain\.\w+|contracts\.\w+)`: .*, (.*) unless given", text, flags=re.M)
+    defaults = re.findall(r"^\* `(chain\.\w+|contracts\.\w+)`: .*(?:, |\*)(.*) unless given", text, flags=re.M)
     assert defaults
     for key, default in defaults:
         section, name = key.split(".")

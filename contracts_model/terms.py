@@ -114,6 +114,8 @@ class Terms:
     has_patience : bool
         Whether a skipped update lengthens the graces (:mod:`contracts_model.absence.patience`). It is false only
         in the audit of a run of release 0.8.0, and the contracts in Vyper always have the patience.
+    replay_steps : int
+        The period after which the peers' residuals and moments restart; 0 without replays. No contract reads it.
     """
 
     run: bytes
@@ -152,6 +154,7 @@ class Terms:
     least_grace_s: int = 0
     work_s: int = 0
     has_patience: bool = True
+    replay_steps: int = 0
 
     @property
     def n_peers(self) -> int:

@@ -66,6 +66,7 @@ COVERED: dict[str, tuple[Any, ...]] = {
     "protocol.anchoring.policy": (None,),
     "protocol.canary_permille": (None,),
     "protocol.rollback_steps": (None,),
+    "protocol.replay_steps": (None,),
     "beacon.scheme": ("pvss_ldei", "pvss_scrape", "pvss_schoenmakers"),
     "beacon.paired": (None,),
     "learning.dataset.name": ("digits", "synthetic"),

@@ -19,6 +19,7 @@ from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.records import HEAD_BYTES as HEAD_BYTES
 from simdfl.auditing.records import Records
+from simdfl.auditing.replaying import Replaying
 from simdfl.auditing.sums import Sums
 from simdfl.crypto.hashing import sha256
 from simdfl.units import HASH_BYTES
@@ -32,9 +33,9 @@ def hashes(data: bytes) -> list[bytes]:
 class Contributions:
     """The gradients of a run; ``known`` has the class of each one examined so far.
 
-    A forged error-feedback residual also taints its contributor's later updates, although these are valid given
-    that residual. For the step examined last, ``instead`` holds the honest counterparts of such updates, and of
-    invalid or hidden gradients.
+    Unless the job replays it, a forged error-feedback residual also taints its contributor's later updates,
+    although these are valid given that residual. For the step examined last, ``instead`` holds the honest
+    counterparts of such updates, and of invalid or hidden gradients.
 
     Parameters
     ----------
@@ -53,7 +54,8 @@ class Contributions:
         self._honest: dict[int, tuple[int, bytes]] = {}
         """By contributor that has cheated: the step of its last update, and the residual had it been honest."""
         packing, most = learning.packing, len(facts.steps) * published.terms.n_peers
-        self._has_remainders = packing.feedback > 0
+        self._replaying = Replaying(facts, learning) if published.terms.replay_steps else None
+        self._has_remainders = packing.feedback > 0 and self._replaying is None
         self._content_bytes = packing.compression.size_bytes(published.n_parameters)
         self._parts = 1 + learning.bound_hashes
         size = self._content_bytes + HASH_BYTES * learning.bound_hashes
@@ -79,9 +81,11 @@ class Contributions:
         """Classify some contributors' gradients; return those (d,) whose values are known."""
         values = {}
         self.instead = {}
-        for contributor, owed in self._learning.owed(
-            state, self._facts.steps[step].randomness, step, contributors
-        ).items():
+        if self._replaying is None:
+            updates = self._learning.owed(state, self._facts.steps[step].randomness, step, contributors)
+        else:
+            updates = self._replaying.owed(state, step, contributors)
+        for contributor, owed in updates.items():
             kind, value = self._tell(state, step, contributor, owed)
             # With a tolerance, voters' results differ from the auditor's even if the contributor's match.
             self.known[step, contributor] = (
@@ -113,7 +117,7 @@ class Contributions:
             parts, value, _ = self._learning.send(planted, before)
             if self._is_sent(step, contributor, parts, value):
                 return GradientStatus.PLANTED, value
-        if left_out and not self._learning.is_tolerant:  # with a tolerance, bits may differ
+        if self._has_remainders and not self._learning.is_tolerant:  # with a tolerance, bits may differ
             self._honest.setdefault(contributor, (step, left_out))
         published = self._published_one(step, contributor)
         if self._lacks_canary_seed(step, contributor) and not self._learning.is_tolerant:
@@ -160,6 +164,8 @@ class Contributions:
 
     def _left_out_before(self, step: int, contributor: int) -> bytes | None:
         """Return the residual of the contributor's previous update, or None if it is unpublished."""
+        if self._replaying is not None:
+            return self._replaying.residuals[contributor]
         earlier = self._facts.posted_before(step, contributor) if self._has_remainders else None
         return b"" if earlier is None else self._left_out_by(earlier, contributor)
 

@@ -64,7 +64,7 @@ class Facts:
     Parameters
     ----------
     has_remainders : bool
-        Whether error feedback adds the residual of a contributor's previous update to each gradient.
+        Whether each gradient builds on the error-feedback residual that its contributor has committed to before.
     rollback_steps : int
         K of the job's rollbacks, or 0.
     has_checkers : bool
@@ -205,7 +205,7 @@ class Facts:
                 self.steps[lock["output"]].validators = count
 
     def who_matters(self, step: int) -> Collection[int]:
-        """Return whose gradients of a step are audited: the included ones, or all under error feedback."""
+        """Return whose gradients of a step are audited: the included ones, or all if residuals are committed."""
         found = self.steps[step]
         return found.roots if self._has_remainders else found.counted or ()
 
@@ -216,12 +216,12 @@ class Facts:
     def posted_before(self, step: int, contributor: int) -> int | None:
         """Return the step whose residual a contributor carries into this one, or None.
 
-        That is the last step in which it committed, unless it was on probation then, or a rollback has followed.
+        That is the last step in which it committed, unless it was on probation then, or a restart has followed.
         """
         last = next(
             (k for k in range(step - 1, -1, -1) if k in self.steps and contributor in self.steps[k].roots), None
         )
-        if last is None or self.rollbacks.has_one_between(last, step):
+        if last is None or not self.rollbacks.carries_over(last, step):
             return None
         return last if contributor in self.steps[last].workers else None
 

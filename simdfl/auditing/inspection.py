@@ -300,8 +300,9 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     """Execute the contracts again, and see where they stand at the end."""
     findings = outcome.findings
     has_feedback = published.settings.learning.compression.feedback > 0
+    trusts_residuals = has_feedback and not published.terms.replay_steps
     rollbacks = make_rollbacks(published.terms)
-    facts = Facts(has_feedback, has_checkers=published.terms.checks > 0, rollbacks=rollbacks)
+    facts = Facts(trusts_residuals, has_checkers=published.terms.checks > 0, rollbacks=rollbacks)
     base = execute_base(published, findings, outcome.request.until_s) if published.is_anchored else None
     chain = Chain(published, "chain", findings)
     job = chain.job

@@ -57,7 +57,7 @@ CONVICTING = {Kind.GRADIENT: GradientStatus.WRONG, Kind.CANARY: GradientStatus.P
 
 @dataclass(frozen=True)
 class WrongGradient:
-    """An invalid gradient that was included; under error feedback, any invalid gradient.
+    """An invalid gradient that was included; under error feedback without replays, any invalid gradient.
 
     ``was_caught`` says whether sampling led to a challenge, and its contributor was removed. A *hidden* gradient
     cannot be checked, because the folder lacks it or the preceding residual.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
@@ -21,7 +21,7 @@ from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
 from simdfl.learning.engine import backend
 from simdfl.learning.engine.fingerprint import name_bits
-from simdfl.learning.engine.gradients import GradientEngine
+from simdfl.learning.engine.gradients import GradientEngine, GradientHandle
 from simdfl.learning.engine.lanes import environment
 from simdfl.learning.engine.local_epochs import WIDEST
 from simdfl.learning.engine.local_steps import make_local_steps
@@ -37,6 +37,7 @@ from simdfl.learning.sampling import batch_seed
 from simdfl.learning.task import first_weights, load_task
 from simdfl.notices import collecting
 from simdfl.releases.revisions import following
+from simdfl.scenario.applicability import replays_moments
 from simdfl.scenario.manifest_settings import learning_rate
 
 
@@ -85,14 +86,24 @@ class Learning:
         canary_seed: int | None = None,
     ) -> dict[int, np.ndarray]:
         """Return each contributor's valid gradient (d,) of a step; with the canary of `canary_seed`, if given."""
-        handle = self.engine.put(state.params)
-        asked = {
-            contributor: self.engine.request(
-                handle, batch_seed(randomness, step, contributor, canary_seed), None, self._records(contributor)
-            )
-            for contributor in contributors
-        }
+        asked = self.request(state, randomness, step, dict.fromkeys(contributors), canary_seed)
         return {contributor: gradient.value() for contributor, gradient in asked.items()}
+
+    def request(
+        self,
+        state: State,
+        randomness: bytes,
+        step: int,
+        moments: Mapping[int, Any],
+        canary_seed: int | None = None,
+    ) -> dict[int, GradientHandle]:
+        """Ask for the updates of the contributors in `moments`, each from its own; None stands for zeros."""
+        handle = self.engine.put(state.params)
+        seeds = {peer: batch_seed(randomness, step, peer, canary_seed) for peer in moments}
+        return {
+            peer: self.engine.request(handle, seed, None, self._records(peer), moments[peer])
+            for peer, seed in seeds.items()
+        }
 
     def _records(self, contributor: int) -> np.ndarray | None:
         return None if self.partition is None else self.partition[contributor]
@@ -214,6 +225,7 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
         )
         local_steps = make_local_steps(
             section.local_steps,
+            keeps_moments=replays_moments(settings),
             by_stretches=is_tolerant,
             is_interpreted=model.is_portable,
             model=model,

@@ -42,6 +42,7 @@ from simdfl.auditing.judging import (
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import as_vector, open_file
+from simdfl.auditing.replaying import Replaying, with_earlier_updates
 
 ROUNDING = 1e-4
 """Tolerance for CenteredClip's distance from its fixed point, relative to the norms of its inputs."""
@@ -137,6 +138,9 @@ class Steps:
         facts, findings, training = self._facts, self._findings, self._training
         last = facts.newest_agreed  # what comes later is in no published weights
         saved = {0: training.last}
+        audited = {step: self._audited(step, chosen) for step in facts.trained}
+        wanted = {step: {*audited[step], *self._suspects.get(step, ())} for step in facts.trained}
+        needed = with_earlier_updates(facts, wanted) if self._published.terms.replay_steps else wanted
         with open_file(self._published.folder, "aggregates.f32") as file:
             for step in facts.trained:
                 if time.monotonic() > until_s:
@@ -147,13 +151,11 @@ class Steps:
                 found, state = facts.steps[step], training.last
                 if not self._check_state(step):
                     return False  # with other weights, all later gradients would seem wrong
-                relevant = facts.who_matters(step) if step in chosen or not found.counted else ()
-                wanted = {*relevant, *self._suspects.get(step, ())}
-                gradients = self._contributions.look_at(state, step, wanted)
+                gradients = self._contributions.look_at(state, step, needed[step])
                 if step < last:
-                    training.recomputed += self._count_recomputed(step, wanted)
+                    training.recomputed += self._count_recomputed(step, wanted[step])
                 self._spare_who_had_other_weights(step, state)
-                lies = self._note_lies(step, relevant)
+                lies = self._note_lies(step, audited[step])
                 if found.counted:
                     place = f"aggregates.f32, step {step}"
                     aggregate = as_vector(place, file.read(self._size), self._published.n_parameters)
@@ -176,6 +178,11 @@ class Steps:
         self._check_state(max(facts.trained, default=-1) + 1)
         return True
 
+    def _audited(self, step: int, chosen: Collection[int]) -> Collection[int]:
+        """Return whose gradients of a step are audited; no sample of the steps leaves out a skipped one."""
+        facts = self._facts
+        return facts.who_matters(step) if step in chosen or not facts.steps[step].counted else ()
+
     def _count_recomputed(self, step: int, contributors: set[int]) -> int:
         """Return how many of these gradients are included, and were not just taken from the folder."""
         included = contributors.intersection(self._facts.steps[step].counted or ())
@@ -192,6 +199,7 @@ class Steps:
         """Return the weights (d,) that the same steps give if all peers are honest; None if the time is over."""
         facts, learning = self._facts, self._learning
         state, left_out = learning.initial, defaultdict[int, bytes](bytes)
+        replaying = Replaying(facts, learning) if self._published.terms.replay_steps else None
         for step in sorted(set(facts.applied).difference(self._dropped)):
             if time.monotonic() > until_s:
                 self._findings.leave_open(
@@ -201,10 +209,12 @@ class Steps:
                 )
                 return None
             found, rows = facts.steps[step], []
-            relevant = facts.who_matters(step)
-            owed = learning.owed(state, found.randomness, step, relevant)
-            for contributor in relevant:
-                if self._known[step, contributor] is GradientStatus.PLANTED:  # a canary is valid
+            if replaying is None:
+                owed = learning.owed(state, found.randomness, step, facts.who_matters(step))
+            else:
+                owed = replaying.owed(state, step, found.roots)
+            for contributor in list(owed):
+                if self._known.get((step, contributor)) is GradientStatus.PLANTED:  # a canary is valid
                     owed |= learning.owed(
                         state, found.randomness, step, [contributor], facts.canary_seed(step, contributor)
                     )

@@ -150,17 +150,24 @@ class ChainHistory:
         return bool(self.open_cases.keys() - self.waiting)
 
     def residual_step(self, step: int, contributor: int) -> int | None:
-        """Return the step whose error-feedback residual a peer's update of `step` includes, or None.
+        """Return the step whose residual and moments a peer's update of `step` builds on, or None.
 
         It is the last step in which the peer committed, unless it was on probation then. Probation gradients are
         optional, so their residuals would let it choose which samples reach the model. A rollback drops all
-        residuals, as they carry the undone steps.
+        residuals, as they carry the undone steps, and so does the end of a period of ``protocol.replay_steps``.
         """
         steps = (earlier for earlier in range(step - 1, -1, -1) if contributor in self.roots.get(earlier, ()))
         last = next(steps, None)
-        if last is None or self.rollbacks.has_one_between(last, step):
+        if last is None or not self.rollbacks.carries_over(last, step):
             return None
         return last if contributor in self.at_work[last] else None
+
+    def steps_to_replay(self, step: int, contributor: int) -> list[int]:
+        """Return the steps of a peer's updates from the last restart of its state, up to and with `step`."""
+        steps = [step]
+        while (earlier := self.residual_step(steps[-1], contributor)) is not None:
+            steps.append(earlier)
+        return steps[::-1]
 
     def posted_before(self, *positional: int, **named: int) -> int | None:
         """Return :meth:`residual_step`, with a warning: earlier releases disagree on the order of arguments."""

@@ -44,6 +44,8 @@ class Rollbacks:
         K; with 0, nothing is ever saved or undone.
     has_checkers : bool
         Whether every ban counts as a conviction, as in stored jobs that have checkers but no exact rollbacks.
+    replay_steps : int
+        The period of the peers' carried state, or 0.
 
     Attributes
     ----------
@@ -51,8 +53,9 @@ class Rollbacks:
         By each step that begins with a rollback, the step whose state it restores.
     """
 
-    def __init__(self, settling_steps: int = 0, has_checkers: bool = False) -> None:
+    def __init__(self, settling_steps: int = 0, has_checkers: bool = False, replay_steps: int = 0) -> None:
         self._has_checkers = has_checkers
+        self._replay_steps = replay_steps
         self.settling_steps = settling_steps
         self.targets: dict[int, int] = {}
         self._marks: dict[int, Marks] = {}
@@ -116,8 +119,22 @@ class Rollbacks:
         return {step for at, target in self.targets.items() if at <= until for step in range(target, at)}
 
     def has_one_between(self, earlier: int, later: int) -> bool:
-        """Return whether a rollback lies between two steps; error-feedback residuals restart there."""
+        """Return whether a rollback lies between two steps."""
         return any(earlier < at <= later for at in self.targets)
+
+    def last_restart(self, step: int) -> int:
+        """Return the last step up to this one that begins a period of replays, or follows a rollback."""
+        period_begins = step - step % self._replay_steps if self._replay_steps else 0
+        return max([period_begins, *(at for at in self.targets if at <= step)])
+
+    def carries_over(self, earlier: int, later: int) -> bool:
+        """Return whether the residual and the moments that an update leaves can enter one of a later step.
+
+        A replay also needs the weights of the earlier step, which nobody can fetch unless they are confirmed.
+        """
+        if not self._replay_steps:
+            return not self.has_one_between(earlier, later)
+        return earlier >= self.last_restart(later) and earlier in self._confirmed
 
     @property
     def culprits(self) -> set[int]:
@@ -213,10 +230,12 @@ class ExactRollbacks(Rollbacks):
     ----------
     window : int
         For how many steps a gradient can be challenged.
+    replay_steps : int
+        The period of the peers' carried state, or 0.
     """
 
-    def __init__(self, window: int) -> None:
-        super().__init__(window + 1)
+    def __init__(self, window: int, replay_steps: int = 0) -> None:
+        super().__init__(window + 1, replay_steps=replay_steps)
         self._window = window
         self._doubted: dict[int, int] = {}
         """By dispute, the step of a doubted gradient."""
@@ -315,5 +334,5 @@ class ExactRollbacks(Rollbacks):
 def make_rollbacks(terms: Terms) -> Rollbacks:
     """Return the rule that a job with these terms follows, before its first event."""
     if terms.exact_rollbacks:
-        return ExactRollbacks(terms.window)
-    return Rollbacks(terms.rollback_steps, terms.checks > 0)
+        return ExactRollbacks(terms.window, terms.replay_steps)
+    return Rollbacks(terms.rollback_steps, terms.checks > 0, terms.replay_steps)

@@ -267,7 +267,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             keys=_CHECKED_KEYS
             | _STAKE_KEYS
             | BEACON_KEYS
-            | {"protocol.exchange", "protocol.rollback_steps", "protocol.checks"}
+            | {"protocol.exchange", "protocol.rollback_steps", "protocol.checks", "protocol.replay_steps"}
             | {"protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
             | {"protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
             | {

@@ -7,7 +7,7 @@ from one state by one aggregate is computed once however many peers make it.
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -19,7 +19,8 @@ from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.learning.engine.gradients import Evaluation, GradientEngine, GradientHandle
-from simdfl.learning.engine.peer_state import History, WithMomentum
+from simdfl.learning.engine.hidden_state import Witness
+from simdfl.learning.engine.peer_state import Carried, History, WithMomentum
 from simdfl.learning.engine.states import shared_states
 from simdfl.learning.leakage.receiver import Receiver
 from simdfl.learning.optimisation.compression import Packing, Whole
@@ -97,6 +98,12 @@ class Training:
         """With ``learning.privacy.leakage``, it is told of every batch; it changes nothing."""
         self.initial_spread = 0.0
         """Standard deviation of the noise on the first weights of a peer with its own model."""
+        self.is_replayed = False
+        """Whether residuals and moments follow from public history (``protocol.replay_steps``)."""
+        self.carried_into: Callable[[int, int], Carried] = lambda step, peer: Carried()
+        """In such a job, it gives by step and peer what the valid update builds on."""
+        self.witnesses: Sequence[Witness] = ()
+        """Where updates are recomputed, each step confirms that the user's optimisers hide no state."""
         self._history = History()
         self._announced: tuple[bytes, bytes, int] | None = None
         self._handles: dict[int, GradientHandle] = {}
@@ -162,6 +169,13 @@ class Training:
         packing = self.packing
         return packing.remainder.size_bytes(self.sizes.vector_entries()) if packing.feedback else 0
 
+    def moments_bytes(self) -> int:
+        """Return the size of the local optimiser's state, if a peer carries it from round to round."""
+        if self.engine.local_steps is None or not self.engine.keeps_moments:
+            return 0
+        optimiser = self.engine.local_steps.optimiser
+        return self.sizes.scaled(len(optimiser.state_bytes(optimiser.init(self.genesis.params))))
+
     def records_bytes(self) -> int:
         """Return the size of a peer's private batch, with the proof that it is the right one."""
         return 0 if self.shards is None else self.shards.opening_bytes(self.engine.records)
@@ -181,7 +195,7 @@ class Training:
         That is what the update before has left out, and private records. Where devices differ, it is also what
         was sent, and places of the round.
         """
-        size_bytes = self.records_bytes() + self.left_out_bytes()
+        size_bytes = self.records_bytes() + (0 if self.is_replayed else self.left_out_bytes())
         return size_bytes + self.message_bytes() + self.places_bytes() if devices_differ else size_bytes
 
     def sum_bytes(self, messages: int, held: int | None = None, parts: int = 1) -> int:
@@ -281,10 +295,12 @@ class Training:
         source = self.local_noise or self.engine
         population, owned = self._records_of(seed)
         applied = owned if poison is None else poison
-        carries = self.engine.keeps_moments or self.worker_momentum
+        carries = (self.engine.keeps_moments and not self.is_replayed) or self.worker_momentum
         whose = (seed.contributor, seed.step, poison is not None) if carries else None
         before = self._history.before(*whose) if whose else None
         moments = before.moments() if before is not None and self.engine.keeps_moments else None
+        if self.is_replayed and self.engine.keeps_moments:
+            moments = self.carried_into(seed.step, seed.contributor).moments
         asked = source.request(handle, seed, applied, population, moments, correction)
         if self.worker_momentum:
             asked = WithMomentum(asked, before, self.worker_momentum)
@@ -293,6 +309,11 @@ class Training:
         if is_made and self.receiver is not None and self.receiver.awaits(seed.step) and self.engine.has(handle):
             self.receiver.note_batch(seed.step, seed.contributor, asked.samples(), self.engine.weights(handle))
         return asked
+
+    def continued(self, state: ModelState, seed: BatchSeed, moments: Any) -> GradientHandle:
+        """Ask for the update of a batch from these moments of the local optimiser; None stands for zeros."""
+        population, poison = self._records_of(seed)
+        return self.engine.request(self._handle(state), seed, poison, population, moments)
 
     def sample_counts(self, peers: Iterable[int]) -> np.ndarray | None:
         """Return the number of training samples of each of these peers; None without a partition."""
@@ -382,6 +403,8 @@ class Training:
         return self._updates.get((state.digest, aggregate_digest), lambda: self._apply(state, aggregate))
 
     def _apply(self, state: ModelState, aggregate: np.ndarray) -> ModelState:
+        for witness in self.witnesses:
+            witness.confirm()
         return self._state(*self.optimiser.update(state.params, state.opt_state, aggregate))
 
     def evaluate(self, state: ModelState) -> Evaluation:

@@ -34,7 +34,7 @@ LIVE = Mark("A live run accepts other values than the default.")
 IGNORED_LIVE = Mark("A live run accepts other values than the default, and ignores them with a notice.")
 UNDECLARED = Mark("A job's manifest leaves it out, as it concerns only the simulation or other protocols.")
 MUST_APPLY = Mark("It is refused, in place of a notice, if none of the protocols that run uses it.")
-BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks"})
+BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks", "replay_steps"})
 """The keys of the section ``protocol`` that a job declares, but from which none of its random draws follow."""
 
 
@@ -72,8 +72,23 @@ def uses_overlay(scenario: Any) -> bool:
 def needs_evidence(settings: Any) -> bool:
     """Return whether it takes more than public data to recompute what a peer has sent."""
     learning = settings.learning
-    is_private = learning.privacy.data == "private" or learning.compression.feedback > 0
+    has_secret_residual = learning.compression.feedback > 0 and not settings.protocol.replay_steps
+    is_private = learning.privacy.data == "private" or has_secret_residual
     return bool(is_private or settings.protocol.arithmetic.name == "tolerant")
+
+
+def replays_moments(settings: Any) -> bool:
+    """Return whether a verified job's local optimiser keeps moments within a period; plain SGD has none."""
+    rounds = settings.learning.local_steps
+    if not settings.protocol.replay_steps or rounds is None or rounds.moments == "reset":
+        return False
+    return bool(rounds.optimiser.name != "sgd" or rounds.optimiser.params.get("momentum"))
+
+
+def replay_steps(settings: Any) -> int:
+    """Return the period after which a verified job's peers restart their state; 0 if they replay none."""
+    has_state = settings.learning.compression.feedback > 0 or replays_moments(settings)
+    return int(settings.protocol.replay_steps) if has_state else 0
 
 
 def can_convict(settings: Any) -> bool:

@@ -18,7 +18,7 @@ from simdfl.errors import REMOVE, Cure, UserError
 from simdfl.plugins.protocols import known_traits
 from simdfl.releases.old_modules import moved_from
 from simdfl.releases.revisions import in_force
-from simdfl.scenario.applicability import BESIDE_CONTRACTS, can_convict, has_grace, needs_evidence
+from simdfl.scenario.applicability import BESIDE_CONTRACTS, can_convict, has_grace, needs_evidence, replay_steps
 from simdfl.support.canonical import canonical_json
 
 __getattr__ = moved_from(__name__)
@@ -196,6 +196,36 @@ def count_checkers(settings: Any, n_peers: int, byzantine: int) -> int:
     return min(max(1, byzantine) if declared == "all" else int(declared), n_peers - 1)
 
 
+def check_replays(settings: Any, n_peers: int, byzantine: int) -> None:
+    """Raise a :class:`UserError` if a job is to replay its peers' state, and that would not protect it."""
+    if not replay_steps(settings):
+        return
+    protocol = settings.protocol
+    is_private = settings.learning.privacy.data == "private"
+    is_tolerant = protocol.arithmetic.name == "tolerant"
+    has_few_checkers = count_checkers(settings, n_peers, byzantine) < max(1, byzantine)
+    obstacles = [
+        (is_private, "a replay needs the samples of every update", "learning.privacy.data: public"),
+        (is_tolerant, "a replay needs the same bits on all devices", "protocol.arithmetic.name: portable"),
+        (
+            has_few_checkers,
+            f"a peer knows its checkers for a whole period, so it needs at least {max(1, byzantine)} for one of "
+            "them to be honest",
+            "protocol.checks: all",
+        ),
+        (protocol.validators, "a validator has no time to replay a period", "protocol.validators: 0"),
+        (
+            protocol.canary_permille,
+            "a canary would change the state that follows it",
+            "protocol.canary_permille: 0",
+        ),
+    ]
+    for is_obstacle, why, setting in obstacles:
+        if is_obstacle:
+            error = UserError(f"protocol.replay_steps: {why}; use {setting}, or protocol.replay_steps: 0")
+            raise error.cured_by(_removal((why, setting)))
+
+
 def rollback_steps(settings: Any, sizes: Sequence[int], b: int) -> int:
     """Return K for a job that may have any of these numbers of peers; 0 if it rolls nothing back.
 
@@ -304,6 +334,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             f"contracts.assumed_byzantine: {b} Byzantine peers of {founders} could halt the sidechain "
             f"before they are convicted; use at most {(founders - 1) // 3}, or protocol.anchoring.policy: step"
         ).cured_by({"contracts.assumed_byzantine": (founders - 1) // 3})
+    check_replays(settings, len(members), b)
     longest_s: dict[str, Any] = deadlines(settings)
     checks = count_checkers(settings, len(members), b)
     exact_rollbacks = in_force().exact_rollbacks and checks > 0 and p.rollback_steps != 0
@@ -332,6 +363,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             checks=checks,
             exact_rollbacks=exact_rollbacks,
             has_patience=in_force().has_patience,
+            replay_steps=replay_steps(settings),
             **longest_s,
             **grace_terms(settings),
             **beacon_terms(settings, len(members)),

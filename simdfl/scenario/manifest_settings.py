@@ -38,8 +38,9 @@ def declare(scenario: Any) -> dict[str, Any]:
         scenario = scenario.model_copy(update={"learning": learning})
         excluded["learning"]["privacy"] = True
     settings = scenario.model_dump(mode="json", exclude=excluded, exclude_defaults=True)
-    if (rounds := settings.get("learning", {}).get("local_steps")) and rounds.get("moments") == "reset":
-        del rounds["moments"]  # a job's rounds are recomputed, so that is its default
+    rounds = settings.get("learning", {}).get("local_steps") or {}
+    if rounds.get("moments") == "reset" and not scenario.protocol.replay_steps:
+        del rounds["moments"]  # without replays, that is the default of a job
     return {key: value for key, value in settings.items() if value != {}}
 
 

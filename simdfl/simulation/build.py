@@ -8,11 +8,13 @@ import networkx as nx
 import numpy as np
 
 from simdfl.crypto.signatures import Keypair
+from simdfl.errors import UserError
 from simdfl.inputs.named_files import remarks
 from simdfl.kernel import Environment
 from simdfl.learning.data_guards import data_notices
 from simdfl.learning.engine import backend, determinism_check
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS, GradientEngine
+from simdfl.learning.engine.hidden_state import witnessed, witnesses_of
 from simdfl.learning.engine.local_steps import LocalSteps, make_local_steps
 from simdfl.learning.engine.states import own_rows, shared_states
 from simdfl.learning.model import Model
@@ -36,6 +38,7 @@ from simdfl.protocols.training import Training
 from simdfl.releases.old_modules import moved_from
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
+from simdfl.scenario.applicability import replay_steps, replays_moments
 from simdfl.scenario.inert_keys import is_routed
 from simdfl.scenario.manifest_settings import learning_rate
 from simdfl.simulation.analysis.evaluation_feed import EvaluationFeed
@@ -287,8 +290,6 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
     momentum = 0.0 if traits.is_checked else section.worker_momentum
     about_devices = {"unused_accelerator": backend.unused_accelerator(), "devices_differ": differing}
     notices: list[str] = [Notice(sentence, code) for code, sentence in about_devices.items() if sentence]
-    if traits.is_checked and not engine.keep_first_bits(params):
-        notices.append(Notice(determinism_check.NOTICE, "not_repeatable"))
     if engine.sizes.is_profile:
         notices.append(
             Notice(
@@ -306,18 +307,37 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
     ):
         notices.append(Notice(FIXED_SIZE_NOTICE, "fixed_message_size", "learning.compression.name"))
     training = Training(engine, optimiser, params, shards, packing, partition, momentum)
+    if traits.is_checked:
+        notices += _guard_recomputations(training)
+    training.is_replayed = traits.uses("protocol.replay_steps") and replay_steps(scenario) > 0
     check_memory(model.n_parameters, n_computing, max(1, own_states + training.kept_vectors))
     return training, notices
+
+
+def _guard_recomputations(training: Training) -> list[Notice]:
+    """Make sure that a recomputation has the first one's bits; return a notice if the device varies them."""
+    engine = training.engine
+    training.packing = witnessed(training.packing)
+    training.witnesses = witnesses_of(training.optimiser, engine.local_steps, training.n_parameters)
+    if engine.keep_first_bits(training.genesis.params):
+        return []
+    if engine.keeps_moments:
+        raise UserError(determinism_check.NO_REPLAYS)
+    return [Notice(determinism_check.NOTICE, "not_repeatable")]
 
 
 def _make_local_steps(scenario: Scenario, model: Model) -> LocalSteps | None:
     protocol, section = scenario.protocol, scenario.learning.local_steps
     traits = traits_of(protocol.name)
     by_stretches = traits.uses("learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant"
+    if traits.is_checked:
+        keeps_moments = traits.uses("protocol.replay_steps") and replays_moments(scenario)
+    else:
+        keeps_moments = section is not None and section.moments != "reset"
     return make_local_steps(
         section,
         model=model,
-        keeps_moments=not traits.is_checked and section is not None and section.moments != "reset",
+        keeps_moments=keeps_moments,
         by_stretches=by_stretches,
         rounds=protocol.steps,
         is_interpreted=protocol.arithmetic.name == "portable",

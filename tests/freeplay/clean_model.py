@@ -8,6 +8,7 @@ checks of those that have missed it.
 from __future__ import annotations
 
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from contracts_model.terms import Phase
@@ -15,7 +16,7 @@ from simdfl.chain.block import Block
 from simdfl.protocols.verified.disputes.substitutes import assign_with_substitutes, due_steps
 from simdfl.simulation import RunResult, World
 from tests.freeplay.campaign import Player, Violation
-from tests.freeplay.kinds import choose, make_kind
+from tests.freeplay.kinds import DEVICES, choose, make_kind, replaying
 from tests.freeplay.surroundings import Surroundings
 from tests.freeplay.worlds import live_through, make_world
 from tests.support.audited_run import audit_with_head, found
@@ -55,11 +56,11 @@ def surviving_steps(result: RunResult) -> list[int]:
     return surviving
 
 
-def checked_world(player: Player, has_grace: bool = False) -> None:
+def checked_world(player: Player, has_grace: bool = False, changes: Sequence[str] = ()) -> None:
     """Live through a job, and compare what the player, the run's figure and an audit say of its result."""
     pauses = has_grace or choose(player, "the job can pause", True, False)
     has_sums = choose(player, "the exchange is partitioned", False, True)
-    kind = make_kind(player, pauses, has_sums, checks_all=True, has_grace=has_grace)
+    kind = make_kind(player, pauses, has_sums, checks_all=True, has_grace=has_grace, last_changes=changes)
     world = make_world(player, kind)
     Surroundings(player, world, kind)
     deserters = Deserters(world)
@@ -84,3 +85,8 @@ def checked_world(player: Player, has_grace: bool = False) -> None:
         raise Violation("C1", "the result has an invalid gradient", str(sorted(kept)))
     if (figure := result.summary["invalid_gradients_kept"]) != len(kept):
         raise Violation("C2", "the figure miscounts the invalid gradients", f"{figure} for {sorted(kept)}")
+
+
+def replaying_world(player: Player) -> None:
+    """Live through such a job among unequal devices, whose peers carry a residual or moments."""
+    checked_world(player, choose(player, "the job has a grace", True, False), [*replaying(player), *DEVICES[1]])

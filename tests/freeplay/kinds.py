@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -94,6 +95,16 @@ def choose(player: Player, setting: str, *choices: Choice) -> Choice:
     return choices[tape.at(moment).pick(len(choices))]
 
 
+def replaying(player: Player) -> list[str]:
+    """Return the changes that make the peers of a job with checkers carry state."""
+    rounds = "learning.local_steps={count: 2, optimiser: {name: adamw, learning_rate: 0.01}}"
+    return [
+        "protocol.validators=0",
+        f"protocol.replay_steps={choose(player, 'steps of a period', 8, 4, 3)}",
+        *choose(player, "carried state", (TOP_K,), (TOP_K, rounds), (rounds,)),
+    ]
+
+
 def _long_outage(player: Player, n: int, b: int, m: int, steps: int) -> str:
     """Return the override for honest peers that crash, for long or for good; often all that a job can spare."""
     spare = n - (2 * b + 1 + (m > 0))
@@ -110,6 +121,7 @@ def make_kind(
     has_sums: bool = False,
     checks_all: bool = False,
     has_grace: bool = False,
+    last_changes: Sequence[str] = (),
 ) -> Kind:
     """Return the kind of run that the tape names. In a job that `pauses`, all honest peers may be away.
 
@@ -185,6 +197,6 @@ def make_kind(
     overlay = choose(player, "overlay", "{name: complete}", "{name: random_regular, params: {degree: 4}}")
     changes.append(f"topology={overlay}")
     seed = choose(player, "seed", *range(100))
-    scenario = loads(RUN, "free_world", changes, seed=seed).scenario
+    scenario = loads(RUN, "free_world", [*changes, *last_changes], seed=seed).scenario
     weak = range(n if pauses or checks_all else n_weak)
     return Kind(scenario, frozenset(liars), frozenset(weak), deepest_fork, late_blocks)

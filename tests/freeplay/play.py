@@ -13,15 +13,17 @@ import time
 def main(arguments: list[str]) -> int:
     """Play a campaign; return 1 if it has found something."""
     from tests.freeplay.campaign import Player, findings
+    from tests.freeplay.clean_model import replaying_world
     from tests.freeplay.folders import folders
     from tests.freeplay.honest import contracts_alone, graceful_contracts, pausing_contracts
-    from tests.freeplay.progress import unequal_world
+    from tests.freeplay.progress import unequal_replaying_world, unequal_world
     from tests.freeplay.worlds import graceful_world, partitioned_world, pausing_world, whole_world
 
     stages = {"contracts": contracts_alone, "worlds": whole_world, "folders": folders}
     stages |= {"pausing_contracts": pausing_contracts, "pausing_worlds": pausing_world}
     stages |= {"partitioned_worlds": partitioned_world, "unequal_worlds": unequal_world}
     stages |= {"graceful_contracts": graceful_contracts, "graceful_worlds": graceful_world}
+    stages |= {"replaying_worlds": replaying_world, "unequal_replaying_worlds": unequal_replaying_world}
     parser = argparse.ArgumentParser(description="Let the free player play the seeds from FIRST to LAST - 1.")
     parser.add_argument("where", choices=stages)
     parser.add_argument("first", type=int)

@@ -6,6 +6,8 @@ is below those deadlines. Each skip doubles it, and each update takes a 32nd off
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from math import floor, log2
 
 import numpy as np
@@ -14,7 +16,7 @@ from contracts_model import Terms
 from simdfl.scenario import loads
 from tests.freeplay.campaign import Player, Violation
 from tests.freeplay.free_peer import FreePeer
-from tests.freeplay.kinds import RUN, Kind, choose
+from tests.freeplay.kinds import RUN, Kind, choose, replaying
 from tests.freeplay.nuisance import Nuisance, Overheard
 from tests.freeplay.tape import Row
 from tests.freeplay.worlds import live_through, make_world
@@ -46,7 +48,7 @@ class FreeStaller(FreePeer):
             Nuisance(self.player, powers, self.accomplices(), self.overheard).begin()
 
 
-def unequal_kind(player: Player) -> Kind:
+def unequal_kind(player: Player, last_changes: Sequence[str] = ()) -> Kind:
     """Return a job whose honest peers have log-normal devices and links; those that it can spare may crash."""
     b = choose(player, "Byzantine peers", 2, 1, 3)
     validators = choose(player, "validators", 0, 1)
@@ -69,6 +71,7 @@ def unequal_kind(player: Player) -> Kind:
         *("beacon={group: ideal, epoch_outputs: 32}", "topology={name: complete}"),
         f"adversaries=[{{name: 'tests.freeplay.progress:FreeStaller', peers: {list(range(n - b, n))}}}]",
         f"faults=[{{name: crash, peers: {crashing}, start_step: 2}}]" if crashing else "faults=[]",
+        *last_changes,
     ]
     return Kind(
         loads(RUN, "free_world", changes, seed=seed).scenario, frozenset(range(n - b, n)), frozenset(), 0, 0
@@ -81,9 +84,9 @@ def most_skips(terms: Terms, updates: int) -> int:
     return 1 + floor(doublings + updates * log2(32 / 31))
 
 
-def unequal_world(player: Player) -> None:
+def unequal_world(player: Player, replays: bool = False) -> None:
     """Live through a job, and count its skipped updates."""
-    world = make_world(player, unequal_kind(player))
+    world = make_world(player, unequal_kind(player, replaying(player) if replays else ()))
     if (result := live_through(world)) is None:
         return
     figures = result.summary
@@ -97,3 +100,6 @@ def unequal_world(player: Player) -> None:
         raise Violation("P1", "more updates are skipped than the patience allows", f"{skipped} of {STEPS}")
     if figures["update_s"] > figures["worst_step_s"]:
         raise Violation("P2", "an update takes longer than its bound", f"{figures['update_s']:.0f} s")
+
+
+unequal_replaying_world = partial(unequal_world, replays=True)

@@ -6,7 +6,8 @@ import pytest
 
 from simdfl.releases.revisions import RULEBOOKS, RULES
 from tests.freeplay.campaign import search
-from tests.freeplay.clean_model import checked_world
+from tests.freeplay.clean_model import checked_world, replaying_world
+from tests.freeplay.progress import unequal_replaying_world
 
 PLAYS = 25
 FEW = range(2, 6)
@@ -30,3 +31,10 @@ def test_only_without_exact_rollbacks_does_a_play_leave_an_invalid_gradient(monk
 @pytest.mark.parametrize("part", range(1, 5))
 def test_a_campaign_leaves_clean_models(part):
     assert (finding := search(checked_world, range(part * PLAYS, (part + 1) * PLAYS))) is None, str(finding)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stage", [replaying_world, unequal_replaying_world], ids=["cheating", "stalling"])
+@pytest.mark.parametrize("part", range(2))
+def test_a_campaign_finds_nothing_against_replays(stage, part):
+    assert (finding := search(stage, range(part * PLAYS, (part + 1) * PLAYS))) is None, str(finding)

@@ -9,6 +9,7 @@
 * ``lazy_steps``, ``peer_state``: optimiser steps, moments and worker momentum of single peers
 * ``evaluation``, ``calibration``: loss and accuracy on the test set, and BatchNorm's statistics for that
 * ``fingerprint``, ``determinism_check``: whether another processor, or the same one again, gives the same bits
+* ``hidden_state``: whether a user's compression and optimisers do
 
 It may import its parent's modules, and what these may; of the packages beside it, only ``optimisation`` and
 ``portable``.

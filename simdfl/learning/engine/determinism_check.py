@@ -32,6 +32,10 @@ NOTICE = (
     "this device does not repeat the bits of a gradient, so validators were given the first result, and an audit "
     "cannot reproduce the run; run 'simdfl doctor', or set JAX_PLATFORMS=cpu."
 )
+NO_REPLAYS = (
+    "protocol.replay_steps: this device does not repeat the bits of a gradient, so no replay would reach a "
+    "peer's moments; use learning.local_steps.moments: reset, or set JAX_PLATFORMS=cpu"
+)
 
 
 def checksum(gradient: np.ndarray) -> int:

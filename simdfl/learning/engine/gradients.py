@@ -544,8 +544,9 @@ class GradientEngine:
         return list(groups.values())
 
     def _finish(self, slot: Slot, loss: float, gradient: np.ndarray) -> None:
-        if self._first_bits is not None and slot.begun is None:
-            gradient = self._first_bits.settle(hash(tuple(slot.content())), gradient)
+        if self._first_bits is not None:
+            begun = b"" if slot.begun is None else _digest(slot.begun)
+            gradient = self._first_bits.settle(hash((*slot.content(), begun)), gradient)
         slot.gradient = gradient
         slot.loss = loss
         if self.store is not NOTHING:

@@ -58,8 +58,8 @@ NO_TERMS = Terms()
 class LocalSteps:
     """A round of `count` local steps with one optimiser, each on a batch of its own.
 
-    With ``keeps_moments``, which only unverified protocols allow, a round continues from the previous moments. A
-    round may consist of several segments (``stretches``) of `count` steps, which are requested one by one. With
+    With ``keeps_moments``, which under verification needs replays, a round continues from the previous moments.
+    It may consist of several segments (``stretches``) of `count` steps, which are requested one by one. With
     ``by_epochs``, `count` is the number of passes over a peer's samples. ``proximal`` is FedProx's mu. The
     optimiser has the rate ``learning_rate``, unless a ``schedule`` maps the round's number to one.
     """
@@ -106,7 +106,7 @@ def make_local_steps(
 ) -> LocalSteps | None:
     """Return what the settings ``learning.local_steps`` ask for; None is one gradient.
 
-    `by_stretches` splits rounds into segments for tolerant verification; unverified runs may keep moments.
+    `by_stretches` splits rounds into segments for tolerant verification; other runs may keep moments.
     With `is_interpreted`, the optimiser computes in portable arithmetic. One's own sees the tree of `model`.
     A cosine schedule ends with the `rounds` of the run.
     """

@@ -1,4 +1,4 @@
-"""Per-peer state between steps in unverified protocols: local optimiser moments and worker momentum.
+"""What a peer carries from one update to the next: local optimiser moments, worker momentum and a residual.
 
 References
 ----------
@@ -8,7 +8,7 @@ Karimireddy, He, Jaggi, "Learning from history for Byzantine robust optimization
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -18,8 +18,19 @@ KEPT_STEPS = 3
 """The two newest steps may be asked for again, and each needs the one before."""
 
 
+class Carried(NamedTuple):
+    """A peer's residual and moments in a job that replays them; the defaults are those of a restart.
+
+    ``origin`` is a digest of the weights and batches that have led to them, which stands for them in caches.
+    """
+
+    residual: bytes = b""
+    moments: Any = None
+    origin: bytes = b""
+
+
 class History:
-    """The latest updates of each peer.
+    """The latest updates of each peer, in unverified protocols.
 
     A data attacker has two histories, of clean and of poisoned batches. The poisoned one branches off at the
     first attack and then builds on itself, so the poison accumulates as in a real attacker's buffer.

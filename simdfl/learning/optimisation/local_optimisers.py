@@ -1,8 +1,8 @@
 """The optimisers of a peer's local steps.
 
 A validator must reproduce these steps bit for bit. So the optimisers here consist of single float32 operations in
-a specified order, each rounded separately as in NumPy, and verified protocols reset their moments in every round.
-:func:`rescaled_adamw` compensates for the reset; its one sum has the device's order, like those in a gradient.
+a specified order, each rounded separately as in NumPy. Unless a verified job replays their moments, it resets
+them in every round. :func:`rescaled_adamw` compensates for that; its one sum has the device's order.
 """
 
 from __future__ import annotations

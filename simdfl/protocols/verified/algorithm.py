@@ -27,7 +27,8 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.beacon.recovery`: reconstructing withheld secrets.
 * :mod:`~simdfl.protocols.verified.disputes.checks`: recomputation by validators, checkers and voters.
 * :mod:`~simdfl.protocols.verified.disputes.checker`: when a checker works, and how it challenges.
-* :mod:`~simdfl.protocols.verified.disputes.substitutes`: who takes over the checks of an absent checker.
+* :mod:`~simdfl.protocols.verified.disputes.substitutes`: who checks, and who stands in for an absent checker.
+* :mod:`~simdfl.protocols.verified.disputes.replicas`: replays of other peers' residuals and moments.
 * :mod:`~simdfl.protocols.verified.disputes.evidence`: what a challenged peer must disclose to them.
 * :mod:`~simdfl.protocols.verified.disputes.court`: challenges and votes in disputes.
 * :mod:`~simdfl.protocols.verified.membership`: joining, state sync, leaving and rejoining.
@@ -260,8 +261,9 @@ class VerifiedPeer(Member):
             send()
 
     def wait_with_all(self, step: int) -> Life:
-        """Delay the own transaction as all peers do: to leave block space, or for peers on probation."""
+        """Delay the own transaction as all peers do: for replays, block space, or peers on probation."""
         if step < self.job.terms.steps:
+            yield from self.checker.wait_for_replays(step)
             yield from self.leave_room_in_blocks(step)
             yield from self.membership.let_newcomers_go_first(step)
 

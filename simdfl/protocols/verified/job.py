@@ -20,6 +20,7 @@ from simdfl.crypto.beacon import RandomBeacon
 from simdfl.crypto.encoding import same_bits
 from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS
+from simdfl.learning.engine.peer_state import Carried
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
 from simdfl.peers.counters import Counters
@@ -188,6 +189,10 @@ class Job:
         return Memo(min(512, REMEMBERED_STEPS * self.terms.n_peers))
 
     @cached_property
+    def _replays(self) -> Memo:
+        return Memo(REMEMBERED_STEPS * self.terms.n_peers)
+
+    @cached_property
     def sum_messages(self) -> Memo:
         """Digests and checks of one step's SUM messages, which senders and receivers compute alike."""
         return Memo(self.terms.n_peers * (self.terms.n_peers + 8))
@@ -245,6 +250,18 @@ class Job:
 
         kind = b"" if device is None else self.arithmetic.device_key(device)
         return self._gradients.get((state.digest, seed, kind, left_out), compute)
+
+    def replay(self, record: StepRecord, peer: int, before: Carried) -> tuple[Gradient, Carried]:
+        """Return the message of `peer` in a step that builds on `before`, and what it carries on."""
+        seed = batch_seed(record.randomness, record.step, peer)
+        origin = digest("simdfl/carried", before.origin, record.state.digest, seed)
+
+        def compute() -> tuple[Gradient, Carried]:
+            update = self.training.continued(record.state, seed, before.moments)
+            gradient, residual = self.pack(update.value(), before.residual)
+            return self.bind_sketch(gradient, record.randomness), Carried(residual, update.moments(), origin)
+
+        return self._replays.get(origin, compute)
 
     def bind_side_by_side(self, record: StepRecord) -> None:
         """Encode and hash a step's correct gradients on all cores, before :meth:`owed` is asked for them."""

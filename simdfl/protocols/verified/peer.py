@@ -102,13 +102,19 @@ class Member(LinkTiming, BackOff):
 
     def oldest_kept(self, step: int) -> int:
         """Return the oldest step that all peers store during `step`; a suspended peer may still be at it."""
-        return step - self.job.terms.window - 1
+        return self._first_needed(step - self.job.terms.window - 1)
+
+    def _first_needed(self, step: int) -> int:
+        """Return the oldest step whose weights a check of this one can need: a replay begins with its period."""
+        period = self.job.terms.replay_steps
+        return step - step % period if period else step
 
     def keep(self, record: StepRecord) -> None:
         """Store a step's record, and drop those that are past the dispute window and needed for nothing."""
         self.records[record.step], self.own_step, self.skips_steps = record, record.step, False
         history, oldest = self.history, self.oldest_kept(record.step)
         disputed = {case["step"] for case in history.open_cases.values()} | set(self.judging)
+        disputed |= {each for step in disputed for each in range(self._first_needed(step), step)}
         disputed |= {step - 1 for step in disputed}  # the step that a challenged validator checked
         disputed |= history.rollbacks.on_request(record.step)
         for step in [step for step in self.records if step < oldest and step not in disputed]:
@@ -264,6 +270,13 @@ class Member(LinkTiming, BackOff):
     def is_past_commit(self, step: int) -> bool:
         """Return whether this peer has missed a step's grace, so that its transaction would only revert."""
         return self.job.terms.grace_percent > 0 and self.phase[:2] != (Phase.COMMIT, step + 1)
+
+    def races_for_grace(self, step: int) -> bool:
+        """Return whether this peer still computes its gradient of a step, which a grace could leave out."""
+        terms = self.job.terms
+        if not terms.grace_percent or step == terms.steps or self.is_past_commit(step):
+            return False
+        return self.index in self.history.at_work[step] and step not in self.own_gradients
 
     def latest_s(self) -> float:
         """Return until when this peer can wait for others and still get its transaction in this phase.

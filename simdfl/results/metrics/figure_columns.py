@@ -267,6 +267,11 @@ OF_RUN = (
         "protocol.checks has no effect",
         dtype="Int64",
     ),
+    Column(
+        "replay_memory_bytes",
+        "most memory that an honest peer has needed for protocol.replay_steps: other peers' residuals and "
+        "moments, and the weights of one more period",
+    ),
     Column("validation_share", "validations_per_step as a share of gradients_per_step", bounds=SHARE),
     Column("extra_work_share", "extra_work_s as a share of all work", bounds=SHARE),
     Column(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from simdfl.results.storage.tables import RunTables
 from simdfl.support.formatting import NONE, format_duration, number, percent
+from simdfl.units import format_bytes
 
 
 def checks_sentence(tables: RunTables) -> str:
@@ -19,6 +20,12 @@ def checks_sentence(tables: RunTables) -> str:
         else "Honest"
     )
     sentence = f"{having} peers recomputed {percent(share)} of the included gradients."
+    if memory_bytes := figures.get("replay_memory_bytes"):
+        period = tables.settings(tables.main)["protocol.replay_steps"]
+        sentence += (
+            f" Residuals and local moments restarted every {period} steps, whereas unverified protocols keep "
+            f"them; replays took up to {format_bytes(memory_bytes)} of a peer's memory."
+        )
     if free is None:
         return sentence
     if not free:

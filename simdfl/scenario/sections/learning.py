@@ -8,7 +8,7 @@ from pydantic import Field, model_validator
 
 from simdfl.errors import REMOVE
 from simdfl.plugins.registry import is_own
-from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, protocol_traits
+from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, protocol_traits, replays_moments
 from simdfl.scenario.data_forms import dataset_of_file, partition_of_lists, with_partition_moved
 from simdfl.scenario.fields import (
     PARAMS,
@@ -145,6 +145,10 @@ _UNLESS_ADAMW = NoEffect(
     "unless the local optimiser is adamw",
     lambda s: s.learning.local_steps and s.learning.local_steps.optimiser.name != "adamw",
 )
+_WITH_REPLAYS = NoEffect(
+    "with protocol.replay_steps, which keeps the moments",
+    lambda s: replays_moments(s) and protocol_traits(s).uses("protocol.replay_steps"),
+)
 _WITH_ONE_LOCAL_STEP = NoEffect("with one local step", lambda s: _makes_one_local_step(s.learning))
 
 
@@ -163,12 +167,13 @@ class LocalStepsConfig(Section):
     stretches: Count = Field(
         default=1, description="Segments of a round, of which a validator recomputes one (tolerant arithmetic)."
     )
-    moments: Annotated[Literal["auto", "reset", "rescaled"], _UNLESS_ADAMW] = Field(
+    moments: Annotated[Literal["auto", "reset", "rescaled"], _UNLESS_ADAMW, _WITH_REPLAYS] = Field(
         default="auto",
         description=(
-            "auto: the local optimiser restarts in each round where rounds are recomputed, and else keeps its "
-            "state; reset: it restarts in every protocol; rescaled: as auto, but a restarted adamw rescales the "
-            "whole round by its newest second moment, and learns faster."
+            "auto: the local optimiser restarts in each round where rounds are recomputed, or every "
+            "protocol.replay_steps rounds if that is set, and else keeps its state; reset: it restarts in each "
+            "round of every protocol; rescaled: as auto, but an adamw that restarts in each round rescales the "
+            "whole round by its newest second moment."
         ),
     )
     proximal: Annotated[float, _WITH_ONE_LOCAL_STEP] = Field(

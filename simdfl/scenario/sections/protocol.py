@@ -14,6 +14,7 @@ from simdfl.scenario.applicability import (
     can_convict,
     needs_evidence,
     protocol_traits,
+    replay_steps,
 )
 from simdfl.scenario.fields import (
     MAX_WHOLE,
@@ -127,8 +128,14 @@ _UNLESS_ALL_FOLLOW = NoEffect(
 
 
 _WITH_EVIDENCE = NoEffect(
-    "with private data, error feedback or tolerant arithmetic, as a checker cannot demand evidence",
-    needs_evidence,
+    "with private data or tolerant arithmetic, as a checker cannot demand evidence",
+    lambda s: s.learning.privacy.data == "private" or s.protocol.arithmetic.name == "tolerant",
+)
+_WITHOUT_REPLAYS = NoEffect(
+    "with error feedback, unless protocol.replay_steps lets checkers replay the residual", needs_evidence
+)
+_WITHOUT_STATE = NoEffect(
+    "without error feedback or a local optimiser that keeps moments", lambda s: not replay_steps(s)
 )
 _WITHOUT_CONVICTIONS = NoEffect(
     "while nobody is convicted, for lack of protocol.validators and protocol.checks", lambda s: not can_convict(s)
@@ -146,10 +153,15 @@ class Protocol(Section):
     validators: Annotated[Whole, LIVE] = Field(
         default=2, description="Validators sampled per step (m); each recomputes one gradient."
     )
-    checks: Annotated[WholeOrAll, LIVE, _WITH_EVIDENCE] = Field(
+    checks: Annotated[WholeOrAll, LIVE, _WITH_EVIDENCE, _WITHOUT_REPLAYS] = Field(
         default=0,
         description="Checkers for each gradient (k): peers that recompute it beside their own work, and "
         "challenge it if it is invalid. all: as many as make one of them honest.",
+    )
+    replay_steps: Annotated[Whole, _WITHOUT_STATE] = Field(
+        default=0,
+        description="Steps after which every peer's error-feedback residual and local moments restart, so that "
+        "checkers can replay them; it needs checks: all and no validators. 0: nothing is replayed.",
     )
     clip_radius: Annotated[Radius, LIVE] = Field(
         default=1.0,

@@ -15,9 +15,13 @@ from simdfl.simulation.world import World
 
 
 def check_figures(world: World) -> Row:
-    """Return ``recomputed_share`` and ``free_checks``; both are None unless the protocol is ``verified``."""
+    """Return the figures on checks, which are None unless the protocol is ``verified``."""
     honest = _honest_peers(world)
-    return {"recomputed_share": _recomputed_share(world, honest), "free_checks": _free_checks(world, honest)}
+    return {
+        "recomputed_share": _recomputed_share(world, honest),
+        "free_checks": _free_checks(world, honest),
+        "replay_memory_bytes": _replay_memory_bytes(world, honest),
+    }
 
 
 def _honest_peers(world: World) -> list[VerifiedPeer]:
@@ -48,6 +52,17 @@ def _free_checks(world: World, honest: list[VerifiedPeer]) -> int | None:
     if world.job is None or world.job.terms.shows or not fitting:
         return None
     return max(0, min(floor(min(fitting)), len(world.peers) - 1))
+
+
+def _replay_memory_bytes(world: World, honest: list[VerifiedPeer]) -> int | None:
+    """Return the most that one of these peers has held for replays, at the model's nominal size."""
+    training = world.training
+    if world.job is None or not world.job.terms.replay_steps:
+        return None
+    replica_bytes = training.left_out_bytes() + training.moments_bytes()
+    replicas = max((peer.counters.most_replicas for peer in honest), default=0)
+    older_states = min(world.job.terms.replay_steps, world.job.terms.steps) - 1
+    return replicas * replica_bytes + older_states * training.state_bytes(training.genesis)
 
 
 def _were_substituted(world: World, terms: Terms) -> bool:

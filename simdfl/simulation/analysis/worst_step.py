@@ -103,7 +103,8 @@ def _graceful_phases_s(world: World, terms: Terms, chain: ChainProfile) -> tuple
         return quorum_s + terms.grace_s(round(quorum_s))
 
     pass_s = _slowest_pass_s(world)
-    work_s = (1 + terms.checks) * pass_s + link_factor * showing_s(world, 1) + durations(world).clipping_s(n)
+    passes = 1 + _most_checks(terms)
+    work_s = passes * pass_s + link_factor * showing_s(world, 1) + durations(world).clipping_s(n)
     ready_s = max(link_factor * _fetching_s(world, terms) + asking_s(world, chain) + work_s, terms.work_s)
     recall_s = terms.least_grace_s + terms.work_s + pass_s
     commit_s = with_grace(ready_s + recall_s)
@@ -120,6 +121,15 @@ def _graceful_phases_s(world: World, terms: Terms, chain: ChainProfile) -> tuple
     allowance_s = 0.0 if terms.sum_s else LINK_ALLOWANCE * exchange_s
     reveal_s = max(allowance_s, with_grace(exchange_s)) + terms.least_grace_s
     return [commit_s, sum_s, reveal_s, world.needs["recover_s"].least_s], max(ready_s, exchange_s)
+
+
+def _most_checks(terms: Terms) -> int:
+    """Return the most recomputations that a step waits for, in the mean over a period of replays.
+
+    A checker has all other peers at most. Each of them can miss its first step only once in a period, and so
+    cause one replay, of a period at most.
+    """
+    return 2 * (terms.n_peers - 1) if terms.replay_steps else terms.checks
 
 
 def _fetching_s(world: World, terms: Terms) -> float:

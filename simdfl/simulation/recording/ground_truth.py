@@ -40,7 +40,8 @@ class GroundTruth:
         """Look at a step that a peer has just finished with this state."""
         finisher, history = self._peers[index], self._history
         record, included = finisher.records[step], history.counted[step]
-        has_residuals = finisher.job.training.packing.feedback > 0
+        training = finisher.job.training
+        has_residuals = training.packing.feedback > 0 and not training.is_replayed
         for contributor in record.contributors if has_residuals else included:
             count = int(not _is_valid(finisher, self._peers[contributor], record))
             carried = self._in_residual.pop(contributor, 0)
@@ -64,7 +65,11 @@ def _is_valid(finisher: VerifiedPeer, contributor: VerifiedPeer, record: StepRec
     """Return whether a peer has committed to the gradient that it owed on its device, and added that to a sum."""
     job, step, index = finisher.job, record.step, contributor.index
     canary_seed = contributor.beacon.canary_seed(step) if step in contributor.planted else None
-    owed, _ = job.owed(record, index, index, contributor.choice.left_out_before(step), canary_seed)
+    if job.training.is_replayed:
+        residual = job.training.carried_into(step, index).residual
+    else:
+        residual = contributor.choice.left_out_before(step)
+    owed, _ = job.owed(record, index, index, residual, canary_seed)
     root = finisher.history.roots[step][index]
     if job.shows_rounds:  # the commitment also binds checkpoints, which do not enter the weights
         sent = contributor.own_gradients.get(step)

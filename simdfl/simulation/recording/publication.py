@@ -76,8 +76,7 @@ class Publication:
             if record.header is not None:
                 self.headers.append(record.header.content)
             for contributor, root in peer.history.roots[step].items():
-                is_first = peer.history.residual_step(step, contributor) is None
-                before = b"" if is_first else self._left_out.get(contributor, b"")
+                before = self._residual_before(peer, step, contributor)
                 if record.header is not None and contributor in record.contributors:
                     if _is_valid_term(job, record, contributor, root, before):
                         continue
@@ -90,12 +89,20 @@ class Publication:
                 seed = peers[contributor].beacon.show(canary_output(step)) if job.terms.canary_permille else None
                 if seed is not None and peer.beacon.is_dealt(canary_output(step), contributor, seed):
                     self.canary_seeds[step, contributor] = seed
-            for contributor, root in peer.history.roots[step].items() if job.training.packing.feedback else ():
+            shows_residuals = job.training.packing.feedback and not job.training.is_replayed
+            for contributor, root in peer.history.roots[step].items() if shows_residuals else ():
                 shown = peers[contributor].left_out.get(step)
                 self._left_out[contributor] = None
                 if shown is not None and _is_remainder(job, shown, root, step, contributor):
                     self.remainders.append((step, contributor, b"".join(shown.path) + shown.content))
                     self._left_out[contributor] = shown.content
+
+    def _residual_before(self, peer: VerifiedPeer, step: int, contributor: int) -> bytes | None:
+        """Return the residual from which an auditor recomputes an update; None if it was not disclosed."""
+        if peer.job.training.is_replayed:
+            return peer.job.training.carried_into(step, contributor).residual
+        is_first = peer.history.residual_step(step, contributor) is None
+        return b"" if is_first else self._left_out.get(contributor, b"")
 
     def close(self, job: Job, agreed: bytes, settled_step: int = 0) -> None:
         """Add the weights that have this digest, or the newest ones, the settled weights, and who took part."""

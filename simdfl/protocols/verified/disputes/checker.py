@@ -11,18 +11,20 @@ A checker is unknown to the contracts. It challenges an invalid gradient like an
 
 With exact rollbacks, a peer that acts in a step vouches for its due checks, and so gets no substitute. One that
 cannot finish them in time first declares on chain that it has deferred them. With a grace, the job typically
-goes on without it before that.
+goes on without it before that. But all wait for the replays that the chain shows a checker to owe.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
 from simpy.events import Event
 
 from contracts_model.court import Kind
-from contracts_model.draw import draw_checkers
 from simdfl.kernel.actor import Life
 from simdfl.protocols.verified.disputes.checks import Checks
-from simdfl.protocols.verified.disputes.substitutes import assign_with_substitutes, due_steps
+from simdfl.protocols.verified.disputes.substitutes import assign_with_substitutes, drawn_checkers, due_steps
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.peer import Member
 from simdfl.releases.old_names import renamed
@@ -48,17 +50,20 @@ class Checker:
         """The steps for which a challenge of this peer may be on its way to the chain."""
         self._queued: Event | None = None
         """Succeeds when all queued checks are done."""
+        self._began_s: dict[int, float] = {}
+        """By the last step in which it has queued checks, when that was."""
 
     def begin(self, opened: int) -> None:
         """Queue the checks of all steps before one that has opened, including those that this peer skipped."""
         terms = self._peer.job.terms
         if not terms.checks:
             return
+        self._began_s = {opened: self._peer.env.now}
         oldest = max(0, opened - terms.window)
         self._taken = {step: taken for step, taken in self._taken.items() if step >= oldest}
         for step in range(oldest, opened):
             taken = self._taken.setdefault(step, set())
-            if assigned := [each for each in self._owed(step, opened) if each not in taken]:
+            if assigned := [each for each in self._owed(self._peer.index, step, opened) if each not in taken]:
                 taken.update(assigned)
                 self.counters.unfinished_checks += len(assigned)
                 self._queued = self._peer.also(self._check_all(step, assigned, self._queued))
@@ -83,53 +88,85 @@ class Checker:
         if is_behind and self._peer.job.terms.exact_rollbacks:
             self._peer.chain.submit("ledger", "defer_checks", step)
 
-    def _owed(self, step: int, opened: int) -> list[int]:
-        """Return whose gradients of a step this peer must check, as far as is known in a later one."""
-        peer, job, history = self._peer, self._peer.job, self._peer.history
-        drawn = self._assigned(step)
-        if not job.terms.exact_rollbacks or step in history.rollbacks.undone(opened):
-            return drawn
-        due = due_steps(step, opened, job.terms.steps, peer.over.triggered)
-        key = ("substitutes", history.randomness[step + 1], len(due), frozenset(history.rollbacks.culprits))
-        assigned = job.computed.get(key, lambda: assign_with_substitutes(history, job.terms, step, due))
-        owed = dict.fromkeys([*drawn, *assigned.get(peer.index, ())])
-        # Included gradients come first, so that the step's one challenge is not spent on another.
-        return sorted(owed, key=lambda contributor: contributor not in history.counted[step])
+    def wait_for_replays(self, step: int) -> Life:
+        """Delay the own commitment while the chain shows that other peers must replay, as checkers or voters.
 
-    def _assigned(self, step: int) -> list[int]:
-        """Return for whose gradients of a step this peer is drawn, among the peers that acted in it."""
+        Otherwise these would miss the grace. Their contributors would then need new checkers, which would have to
+        replay and miss the grace in turn.
+        """
+        peer, terms = self._peer, self._peer.job.terms
+        if not (terms.replay_steps and terms.grace_percent):
+            return
+        recomputations = self._most_recomputations(step - 1) if step else 0
+        busiest_s = (recomputations + 1) * terms.work_s / (terms.checks + 1)
+        has_replays = recomputations > terms.checks and step - 1 in self._began_s
+        finished_s = self._began_s[step - 1] + busiest_s if has_replays else 0.0
+        opened_s = peer.chain.when_s(peer.chain.opened_in[step].timestamp_s)
+        halfway_s = (opened_s + peer.latest_s()) / 2.0  # later, a peer could be suspended as late
+        while peer.env.now < halfway_s and not (peer.is_in_grace or peer.is_past_commit(step)):
+            if peer.history.is_court_busy:  # votes may have kept the busiest checker from all its work
+                finished_s = peer.env.now + busiest_s
+            if peer.env.now >= finished_s:
+                return
+            yield peer.env.sleep(peer.chain.block_time_s)
+
+    def _most_recomputations(self, opened: int) -> int:
+        """Return the most recomputations that any checker has queued after acting in a step."""
+        history, window = self._peer.history, self._peer.job.terms.window
+
+        def owed_by(checker: int, until: int) -> set[tuple[int, int]]:
+            steps = range(max(0, until - window), until)
+            checks = [(step, peer) for step in steps for peer in self._owed(checker, step, until)]
+            return {(each, peer) for step, peer in checks for each in history.steps_to_replay(step, peer)}
+
+        def count() -> int:
+            queued = (owed_by(peer, opened) - owed_by(peer, opened - 1) for peer in history.acted(opened))
+            return max(map(len, queued), default=0)
+
+        most: int = self._peer.job.computed.get(("busiest checker", history.randomness[opened]), count)
+        return most
+
+    def _owed(self, checker: int, step: int, opened: int) -> list[int]:
+        """Return whose gradients of a step a peer must check, as far as is known in a later one."""
         job, history = self._peer.job, self._peer.history
         randomness = history.randomness[step + 1]
-
-        def draw() -> dict[int, list[int]]:
-            acted = sorted(history.acted(step))
-            return draw_checkers(randomness, acted, history.makers[step + 1], job.terms.checks)
-
-        assigned: dict[int, list[int]] = job.computed.get(("checkers", step, randomness), draw)
-        return assigned.get(self._peer.index, [])
+        by_checker = job.computed.get(
+            ("checkers", step, randomness), lambda: drawn_checkers(history, job.terms, step)
+        )
+        drawn = by_checker.get(checker, [])
+        if not job.terms.exact_rollbacks or step in history.rollbacks.undone(opened):
+            return drawn
+        due = due_steps(step, opened, job.terms.steps, self._peer.over.triggered)
+        key = ("substitutes", randomness, len(due), frozenset(history.rollbacks.culprits))
+        assigned = job.computed.get(key, lambda: assign_with_substitutes(history, job.terms, step, due))
+        owed = dict.fromkeys([*drawn, *assigned.get(checker, ())])
+        # Included gradients come first, so that the step's one challenge is not spent on another.
+        return sorted(owed, key=lambda contributor: contributor not in history.counted[step])
 
     def _check_all(self, step: int, assigned: list[int], earlier: Event | None) -> Life:
         """Recompute the assigned gradients of a step, after the `earlier` checks."""
         peer = self._peer
         if earlier is not None:
             yield earlier
-        if (record := (yield from self._record_of(step))) is None:
+        if (record := (yield from self._insist(step, partial(self._checks.record_of, step)))) is None:
             return
         for contributor in assigned:
             if self._may_challenge(step) and not self._checks.is_moot(step, contributor):
-                is_valid = yield from self._checks.check(record, contributor)
+                is_valid = yield from self._insist(step, partial(self._checks.check, record, contributor))
+                if is_valid is None:
+                    continue
                 if peer.behaviour.attests(peer.turn(record), contributor, is_valid) is False:
                     peer.also(self._challenge(record, contributor, is_valid))
             if self._may_challenge(step):
                 self.counters.unfinished_checks -= 1
 
-    def _record_of(self, step: int) -> Life:
-        """Return a step's record, or None. A checker that would vouch for its checks keeps asking for it."""
+    def _insist(self, step: int, attempt: Callable[[], Life]) -> Life:
+        """Return the result of work that needs weights, or None. A checker that would vouch for it retries."""
         peer = self._peer
         while self._may_challenge(step):
-            record = yield from self._checks.record_of(step)
-            if record is not None or not peer.job.terms.exact_rollbacks:
-                return record
+            result = yield from attempt()
+            if result is not None or not peer.job.terms.exact_rollbacks:
+                return result
             yield peer.env.sleep(peer.chain.block_time_s)
         return None
 

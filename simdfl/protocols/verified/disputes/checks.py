@@ -24,8 +24,9 @@ from simdfl.peers.behaviour import Turn
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.arithmetic import VISIBLE, is_within, tolerance
 from simdfl.protocols.verified.disputes.evidence import Evidence
+from simdfl.protocols.verified.disputes.replicas import Replicas
 from simdfl.protocols.verified.disputes.stretches import Stretch, is_same_stretch, make_stretch
-from simdfl.protocols.verified.job import StepRecord
+from simdfl.protocols.verified.job import Gradient, StepRecord
 from simdfl.protocols.verified.membership import Membership
 from simdfl.protocols.verified.partitioned.accepted import AcceptedSums
 from simdfl.protocols.verified.peer import Member
@@ -51,6 +52,7 @@ class Checks:
     ) -> None:
         self._peer, self._evidence, self._membership = peer, evidence, membership
         self._sums = sums
+        self._replicas = Replicas(peer, self.record_of, self.compute_again, self._is_committed)
 
     # ---- validation
 
@@ -108,11 +110,14 @@ class Checks:
         """Return the finding on the gradient that `suspect` committed to in a step.
 
         With tolerant arithmetic it is ``GUILTY`` beyond `wide` tolerances, ``NOT_GUILTY`` within `narrow`
-        tolerances, and ``NEITHER`` in between.
+        tolerances, and ``NEITHER`` in between. It is None if the weights for a replay are unavailable.
         """
         step = record.step
         if not self._peer.has_data(suspect):
             return Finding.GUILTY
+        if self._peer.job.terms.replay_steps:
+            is_valid = yield from self._replicas.is_valid(step, suspect)
+            return {True: Finding.NOT_GUILTY, False: Finding.GUILTY}.get(is_valid)
         self._evidence.request(step, suspect, "LEFT OUT")  # prefetch: needed only after the recomputation
         if not (yield from self._evidence.get(step, suspect, until_s, "GRADIENT", "BATCH")):
             return Finding.NOT_SHOWN
@@ -155,8 +160,13 @@ class Checks:
         if job.arithmetic.shows:
             sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
             return is_within(margin * tolerance(job.arithmetic, job.values(owed)), sent, job.values(owed))
+        return self._is_committed(record, suspect, owed)
+
+    def _is_committed(self, record: StepRecord, suspect: int, owed: Gradient) -> bool:
+        """Return whether `suspect` committed to this gradient, and reported it for the step's sum, if any."""
+        peer, job = self._peer, self._peer.job
         root = peer.history.roots[record.step][suspect]
-        if owed.root(job.terms.run, *slot) != root:
+        if owed.root(job.terms.run, record.step, suspect) != root:
             return False
         contributors = list(peer.history.posted.get(record.step, ()))
         if record.header is None or suspect not in contributors:  # a fallback, or probation
@@ -178,10 +188,10 @@ class Checks:
     # ---- checking
 
     def check(self, record: StepRecord, contributor: int) -> Life:
-        """Recompute a gradient that needs no evidence; return whether it matches."""
+        """Recompute a gradient that needs no evidence; return whether it matches, or None if that is unknown."""
         now_s = self._peer.env.now
         found = yield from self._examine(record, contributor, now_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
-        return found == Finding.NOT_GUILTY
+        return None if found is None else found == Finding.NOT_GUILTY
 
     def is_moot(self, step: int, suspect: int) -> bool:
         """Return whether a dispute over a gradient could neither slash a peer nor undo a step."""
@@ -222,13 +232,26 @@ class Checks:
         griefing by free challenges, each of which makes all peers recompute.
         """
         record, suspect = (yield from self.record_of(case["step"])), case["suspect"]
-        if record is None:
+        if record is None or not (yield from self._replay_while_open(case)):
             return None
         until_s = self._peer.env.now + wait_s  # evidence is requested only now, so the full wait applies
         finding = yield from self._examine(record, suspect, until_s, CONVICTION_MARGIN, ACQUITTAL_MARGIN)
         if finding == Finding.GUILTY:
             finding = yield from self.judge_error(record, suspect, until_s)
         return Finding.NOT_GUILTY if finding == Finding.NEITHER and not case["was_drawn"] else finding
+
+    def _replay_while_open(self, case: dict[str, Any]) -> Life:
+        """Replay the updates on which a challenged one builds; return False if the dispute closes meanwhile."""
+        peer, history, suspect = self._peer, self._peer.history, case["suspect"]
+        if not peer.job.terms.replay_steps:
+            return True
+        present = peer.own_step
+        while peer.races_for_grace(present):
+            yield peer.env.sleep(peer.chain.block_time_s)
+        for step in history.steps_to_replay(case["step"], suspect)[:-1]:
+            if (yield from self._replicas.is_valid(step, suspect)) is None or case["case"] in history.closed:
+                return False
+        return True
 
     def judge_error(self, record: StepRecord, suspect: int, until_s: float) -> Life:
         """Return the finding on a mismatching gradient, which is excused if it is a canary.

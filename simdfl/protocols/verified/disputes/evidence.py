@@ -125,7 +125,8 @@ class Evidence:
         """Return whether a check needs this evidence: no other is requested, disclosed or accepted."""
         job = self._peer.job
         if what == "LEFT OUT":  # an update includes the residual of the previous one
-            return job.training.packing.feedback > 0 and self._peer.history.residual_step(step, whom) is not None
+            is_shown = job.training.packing.feedback > 0 and not job.terms.replay_steps
+            return is_shown and self._peer.history.residual_step(step, whom) is not None
         needed = {
             "GRADIENT": job.arithmetic.shows,
             "BATCH": job.training.shards is not None,

@@ -1,4 +1,4 @@
-"""Who checks a gradient beyond its drawn checkers, in a job with exact rollbacks.
+"""Who checks a gradient: its drawn checkers, and in a job with exact rollbacks their substitutes.
 
 The checks of step s are due with the commitments of step s + 2. A checker that has missed step s + 1 or s + 2,
 or has deferred its checks, may not have made them. So the next peer in the ring that has acted in step s + 2
@@ -17,7 +17,7 @@ from collections.abc import Sequence, Set
 from typing import NamedTuple
 
 from contracts_model import Terms
-from contracts_model.draw import ring_of_checkers
+from contracts_model.draw import draw_checkers, ring_of_checkers
 from simdfl.chain.history import ChainHistory
 
 CHECKING_STEPS = 2
@@ -39,6 +39,40 @@ def due_steps(step: int, opened: int, closing: int, is_over: bool) -> list[int]:
     """
     steps = list(range(step + CHECKING_STEPS, opened, CHECKING_STEPS))
     return [*steps, closing] if is_over and opened == closing else steps
+
+
+def drawn_checkers(history: ChainHistory, terms: Terms, step: int) -> dict[int, list[int]]:
+    """Return by peer for whose gradients of a step it is drawn, among the peers that acted in it."""
+    contributors = history.makers[step + 1]
+    if not terms.replay_steps:
+        return draw_checkers(
+            history.randomness[step + 1], sorted(history.acted(step)), contributors, terms.checks
+        )
+    assigned = defaultdict(list)
+    for contributor, ring in _rings(history, terms, step, contributors).items():
+        for checker in with_substitutes(ring, contributor, terms.checks, seen=()):
+            assigned[checker].append(contributor)
+    return assigned
+
+
+def _rings(history: ChainHistory, terms: Terms, step: int, contributors: Sequence[int]) -> dict[int, list[int]]:
+    """Return for each contributor of a step a ring, in which its checkers and their substitutes precede it.
+
+    With replays, a new checker must first recompute the contributor's updates since the last restart. So the
+    order stays until the next one, and a peer that has missed a step meanwhile is the last choice.
+    """
+    acted = history.acted(step)
+    if not terms.replay_steps:
+        return dict.fromkeys(contributors, ring_of_checkers(history.randomness[step + 1], sorted(acted)))
+    restart = history.rollbacks.last_restart(step)
+    order = ring_of_checkers(history.randomness[restart + 1], range(terms.n_peers))
+    steady = acted.intersection(*map(history.acted, range(restart, step)))
+    rings = {}
+    for contributor in contributors:
+        place = order.index(contributor)
+        farthest_first = [peer for peer in order[place + 1 :] + order[:place] if peer in acted]
+        rings[contributor] = [*sorted(farthest_first, key=steady.__contains__), contributor]
+    return rings
 
 
 def with_substitutes(ring: Sequence[int], contributor: int, count: int, seen: Sequence[Attendance]) -> set[int]:
@@ -69,11 +103,10 @@ def assign_with_substitutes(
     history: ChainHistory, terms: Terms, step: int, due: Sequence[int]
 ) -> dict[int, list[int]]:
     """Return by peer whose included gradients of a step it must check, given who acted in the steps `due`."""
-    ring = ring_of_checkers(history.randomness[step + 1], sorted(history.acted(step)))
     seen = [attendance(history, each, terms.steps) for each in due]
     culprits = history.rollbacks.culprits
     assigned = defaultdict(list)
-    for contributor in history.counted[step]:
+    for contributor, ring in _rings(history, terms, step, history.counted[step]).items():
         count = max(terms.checks, terms.byzantine) if contributor in culprits else terms.checks
         for checker in with_substitutes(ring, contributor, count, seen):
             assigned[checker].append(contributor)

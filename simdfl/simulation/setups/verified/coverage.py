@@ -8,10 +8,14 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from contracts_model import Terms
-from contracts_model.draw import draw_checkers
 from contracts_model.incentives import finding_probability
 from simdfl.chain.history import ChainHistory
-from simdfl.protocols.verified.disputes.substitutes import assign_with_substitutes, attendance, due_steps
+from simdfl.protocols.verified.disputes.substitutes import (
+    assign_with_substitutes,
+    attendance,
+    drawn_checkers,
+    due_steps,
+)
 from simdfl.simulation.world import World
 
 
@@ -65,7 +69,7 @@ def _coverage(world: World, terms: Terms, history: ChainHistory, step: int) -> C
         for first in due[:1]:  # a substitute can be Byzantine, so it is as if these had never been in the ring
             missing |= world.honest - attendance(history, first, terms.steps).finished
     else:
-        owed = draw_checkers(history.randomness[step + 1], sorted(acted), history.makers[step + 1], terms.checks)
+        owed = drawn_checkers(history, terms, step)
     unconvicted = set(history.counted[step]) - history.banned  # the checks of the others can be moot
     checks = Counter[int]()
     for checker, contributors in owed.items():

@@ -41,7 +41,7 @@ from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
 from simdfl.releases.old_modules import moved_from
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import has_grace
+from simdfl.scenario.applicability import has_grace, replay_steps
 from simdfl.scenario.contract_terms import (
     WINDOW_STEPS,
     assumed_byzantine,
@@ -106,20 +106,22 @@ def needs_of(world: World) -> dict[str, Need]:
 def backlog_of_checks_s(world: World) -> float:
     """Return how long a checker may work before a commitment: before the closing one, on two steps.
 
-    It also gets its part of the gradients made on probation, and recomputes a canary twice.
+    It also gets its part of the gradients made on probation, recomputes a canary twice, and replays a period for
+    a contributor that it takes over.
     """
     scenario = world.scenario
     checks = count_checkers(scenario, scenario.peers.count, planned_byzantine(world))
     if scenario.contracts.probation_steps:
         checks *= 2
     canaries = math.ceil(checks * scenario.protocol.canary_permille / 1000)
-    return 2 * (checks + canaries) * judging_s(world)
+    return 2 * (checks + canaries + replay_steps(scenario)) * judging_s(world)
 
 
 def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
     """Return how much other work can go first on a peer's device, by the key of a deadline.
 
-    The order is that of :data:`simdfl.peers.processor.RANKS`. Every voter recomputes a gradient for each dispute.
+    The order is that of :data:`simdfl.peers.processor.RANKS`. Every voter recomputes a gradient for each dispute,
+    or replays up to a period of them, in turns with its other work.
     """
     n, times = world.scenario.peers.count, durations(world)
     short_s = times.hashing_s(n) + times.clipping_s(n) + binding_s(world)
@@ -134,7 +136,7 @@ def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
         "sum_s": 0.0,
         "reveal_s": 0.0,
         "recover_s": beacon_s,
-        "vote_s": passes_s + computing_s(world),
+        "vote_s": (passes_s + computing_s(world)) * max(1, replay_steps(world.scenario)),
     }
 
 

@@ -27,6 +27,7 @@ from simdfl.simulation.setups.verified.assurance import make_arithmetic
 from simdfl.simulation.setups.verified.chains import chain_profile, fund_rewards, make_chains
 from simdfl.simulation.setups.verified.deadlines import needs_of
 from simdfl.simulation.setups.verified.grace import with_grace_times
+from simdfl.simulation.setups.verified.honest_replay import HonestReplay
 from simdfl.simulation.setups.verified.manifest import (
     deploy,
     make_manifest,
@@ -87,6 +88,8 @@ class Verified(Setup):
             seats = [*map(LocalKnowledge(world.network, chains.all).seat, seats)]
         peers = [VerifiedPeer(seat, chains.main, job, chains.base) for seat in seats]
         world.peers.extend(peers)
+        if contracts.terms.replay_steps:
+            world.training.carried_into = HonestReplay(peers, chains.main.history).before
         world.observer.truth = GroundTruth(peers, chains.main.history)
         world.observer.rollback_targets = chains.main.history.rollbacks.targets
         if scenario.output.audit:

@@ -125,7 +125,7 @@ def test_attackers_of_the_last_step_are_all_slashed_and_the_final_and_settled_we
 def test_a_checker_challenges_one_invalid_gradient_after_another(rollbacks, monkeypatch):
     """The contract allows it one open challenge of a step, and here no other peer checks."""
     monkeypatch.setattr(checker, "assign_with_substitutes", lambda *_: {})
-    monkeypatch.setattr(checker, "draw_checkers", lambda *_: {0: [7, 8, 9]})
+    monkeypatch.setattr(checker, "drawn_checkers", lambda *_: {0: [7, 8, 9]})
     _, result = run_small(*CHECKED, f"protocol.rollback_steps={rollbacks}", striking(1, (7, 8, 9)))
     assert removed(result, "banned", True) == {7, 8, 9}
 

@@ -39,7 +39,7 @@ SIGMAS = 5.0
 
 UNCHECKED = {"contribution"}
 """Scenarios without validators, in which no deposit deters anybody: they are about just that."""
-CHECKERS_ALONE = {"open_training", "open_training_quantised"}
+CHECKERS_ALONE = {"open_training", "open_training_quantised", "open_rounds"}
 """Scenarios without validators, in which checkers recompute every gradient."""
 
 

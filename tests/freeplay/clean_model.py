@@ -80,7 +80,8 @@ def checked_world(player: Player, has_grace: bool = False, changes: Sequence[str
         outcome = audit_with_head(Path(folder, "run"), result)
     if found(outcome):
         raise Violation("U2", "an audit finds a violation in an honest run", str(found(outcome)))
-    kept |= {(lie.step, lie.maker) for lie in outcome.wrong}
+    confirmed = max(history.states)  # an audit also lists invalid gradients that follow the published weights
+    kept |= {(lie.step, lie.maker) for lie in outcome.wrong if lie.step < confirmed}
     if any(not deserters.excuse(*gradient) for gradient in kept):
         raise Violation("C1", "the result has an invalid gradient", str(sorted(kept)))
     if (figure := result.summary["invalid_gradients_kept"]) != len(kept):

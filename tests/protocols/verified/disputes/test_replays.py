@@ -8,6 +8,9 @@ import numpy as np
 import pytest
 
 from adversaries.rounds import FalseRemainder
+from contracts_model import Event
+from contracts_model.court import Kind
+from simdfl.chain.rollback import ExactRollbacks
 from simdfl.errors import UserError
 from simdfl.execution.checkpoints import Checkpoints
 from simdfl.learning.sampling import batch_seed
@@ -33,6 +36,7 @@ from tests.support.small_runs import (
     calm_run,
     removed,
     run_small,
+    seated_at,
 )
 
 PERIOD, STEPS = 4, 11
@@ -184,6 +188,34 @@ def test_without_rollbacks_run_and_audit_count_the_updates_that_build_on_a_withh
     assert 0 < outcome.effect < 0.5
 
 
+def test_an_audit_finds_no_harm_in_a_forged_residual_that_a_restart_drops(tmp_path):
+    group = strike("false_remainder", PERIOD - 1, [9])
+    _, result = run_small(*JOB, f"adversaries=[{group}]", "protocol.rollback_steps=0")
+    outcome = audit_with_head(tmp_path / "run", result)
+    assert ([(lie.step, lie.maker) for lie in outcome.wrong], outcome.effect) == ([(PERIOD - 1, 9)], 0)
+
+
+class LateChallenger(Byzantine):
+    """Challenge a period's last update as late as possible, when the period's first weights are 15 steps old."""
+
+    def acts_freely(self, powers):
+        while powers.contracts["ledger"].step() < 15:
+            yield powers.next_block()
+        powers.call("court", "accuse", int(Kind.GRADIENT), 7, 0)
+
+
+def test_voters_keep_the_weights_for_the_oldest_update_that_can_be_challenged(tmp_path):
+    _, result = run_small(*TIMED, "protocol.steps=18", seated_at(LateChallenger, [9]))
+    assert result.summary["undone_steps"] == 0
+    assert_clean(result, tmp_path, banned={9})
+
+
+def test_nothing_is_carried_out_of_a_step_whose_weights_nobody_could_fetch():
+    rule = ExactRollbacks(window=8, replay_steps=8)
+    rule.record(Event("ledger", "StateAgreed", {"step": 2}))
+    assert [rule.carries_over(earlier, 4) for earlier in (2, 3)] == [True, False]
+
+
 def checkers_of(world, step, contributor):
     drawn = drawn_checkers(world.chain.history, world.job.terms, step)
     return [checker for checker, contributors in drawn.items() if contributor in contributors]
@@ -207,6 +239,8 @@ def test_a_voter_that_has_missed_steps_of_the_period_fetches_their_weights(tmp_p
     history, voter = world.chain.history, world.peers[1]
     assert [step for step in range(8) if 1 not in history.acted(step)]
     assert 0 in voter.counters.recomputed[7]
+    assert 1 in history.acted(7)
+    assert [1 in drawn_checkers(history, world.job.terms, step) for step in (0, 7, 8)] == [True, False, True]
     assert_clean(result, tmp_path, banned={0})
 
 
@@ -242,7 +276,8 @@ def test_replays_take_time_but_cost_no_honest_peer_a_step(monkeypatch):
 
 
 def test_voters_replay_the_period_and_the_job_waits_for_them():
-    world, _ = run_small(*TIMED, "peers.count=12", f"adversaries=[{strike('sign_flip', 7, [9, 10, 11])}]")
+    slower = "faults=[{name: straggler, peers: [0], params: {factor: 1.15}}]"
+    world, _ = run_small(*TIMED, "peers.count=12", slower, f"adversaries=[{strike('sign_flip', 7, [9, 10, 11])}]")
     first_s = {}
     for block in world.chain.blocks:
         first_s = {event.name: block.timestamp_s for event in block.events} | first_s

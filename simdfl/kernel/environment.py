@@ -23,9 +23,21 @@ ENGINE = 1.5
 """Priority of an engine: what happens at an instant may make it act, and what it delivers is in time."""
 
 
-def _raise_interrupt(ended: Event) -> None:
-    if isinstance(ended.value, KeyboardInterrupt):
-        raise ended.value
+def _raise_at_once(ended: Event) -> None:
+    """Raise Ctrl-C, and an error that SimPy would lose: it passes on copies, which it makes from their args."""
+    error = ended.value
+    if ended.ok or not isinstance(error, BaseException):
+        return
+    if isinstance(error, KeyboardInterrupt) or not _is_made_of_args(error):
+        raise error
+
+
+def _is_made_of_args(error: BaseException) -> bool:
+    try:
+        type(error)(*error.args)
+    except Exception:  # whatever its constructor does; JAX's errors take a tracer
+        return False
+    return True
 
 
 class Environment(simpy.Environment):
@@ -48,7 +60,7 @@ class Environment(simpy.Environment):
     def process(self, generator: ProcessGenerator) -> simpy.Process:
         """Start a process. Ctrl-C in it ends the run, before any error of others that meet its half-done work."""
         process = simpy.Process(self, generator)
-        process.callbacks.append(_raise_interrupt)
+        process.callbacks.append(_raise_at_once)
         return process
 
     def move_to(self, time_s: float) -> None:

@@ -30,6 +30,7 @@ from simdfl.aggregation.functions import as_pre_aggregator, as_rule
 from simdfl.aggregation.krum import Krum, MultiKrum
 from simdfl.aggregation.lasa import LayerAdaptive
 from simdfl.aggregation.medians import RFA, AutoGM, GeometricMedian, MedianOfMeans
+from simdfl.aggregation.neighbourhood import GossipRule
 from simdfl.aggregation.preaggregation import (
     AdaptiveClip,
     Bucketing,
@@ -236,6 +237,11 @@ def _make(name: Any, rule_class: type, params: Mapping[str, Any], n: int, b: int
     """Return an object of the class, with the defaults that depend on the numbers of peers."""
     if is_own(name):
         base = next((base for base in BASES if issubclass(rule_class, base)), None)
+        if base is None and issubclass(rule_class, GossipRule):
+            raise UserError(
+                f"{where}.name: {name} is a gossip rule, but this protocol aggregates updates; use a protocol "
+                "that mixes models, such as gossip_sgd, or write a function of the rows"
+            )
         if base is None:
             raise UserError(f"{where}.name: {name} must be a function, or a subclass of RowRule or ContextRule")
         check_methods(f"{where}.name", rule_class, base)

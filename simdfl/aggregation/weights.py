@@ -116,8 +116,8 @@ def report_weights(weights: Any) -> None:
     if (listener := _LISTENER.get()) is None:
         if is_collecting() and _LISTENER.get(_UNSET) is _UNSET:
             notify(
-                "report_weights records nothing outside of a protocol.rule that aggregates updates; in a Node, "
-                "make that code the protocol.rule, which can read context.weights, and call aggregate.",
+                "report_weights records only what an aggregator of updates reports, and nothing of a gossip "
+                "rule or of a Node's own code; in a Node, make that code the protocol.rule, and call aggregate.",
                 "weights_not_recorded",
             )
         return

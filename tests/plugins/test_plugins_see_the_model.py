@@ -188,6 +188,19 @@ def test_a_node_is_told_that_its_own_report_of_weights_records_nothing():
     assert "weights_not_recorded" in codes(run(Reporting))
 
 
+def test_a_gossip_rule_is_told_so_too_and_is_refused_at_a_server():
+    class Reporting(GossipRule):
+        def mix(self, own, neighbours, weights, context):
+            report_weights(weights)
+            return own
+
+    rule = {"protocol.rule": {"name": Reporting}, "protocol.steps": 1}
+    told = {notice.code: notice for notice in run("gossip_sgd", rule).summary["notices"]}
+    assert "gossip" in told["weights_not_recorded"]
+    with pytest.raises(simdfl.UserError, match="such as gossip_sgd"):
+        run("parameter_server", rule)
+
+
 # ---- PoisonedFL (Xie et al., arXiv 2404.15611), with a fixed scale
 
 

@@ -417,6 +417,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         ),
     ),
     Correction(
+        "0.9.0.dev3",
+        "speed_up is empty, and not 0, where no peer computes a gradient of the whole model",
+        shows_in=lambda result: result.get("figures", {}).get("speed_up") == 0,
+    ),
+    Correction(
         "0.9.0.dev4",
         "attackers with enough shares foresee validators, and attacks on anchors and relays count steps",
         lambda scenario: (

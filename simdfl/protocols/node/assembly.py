@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from math import inf
 from typing import Any, NamedTuple
 
@@ -22,11 +22,13 @@ class Assembly:
     """Completes each peer's part to a model, when all peers that still run have finished the step.
 
     An entry that a peer does not hold is the mean of its honest holders, or else of its Byzantine ones. If
-    nobody holds it in a step, it stays as it was. The nodes never see these models.
+    nobody holds it in a step, it stays as it was, at first in the whole models that peers have finished with.
+    The nodes never see these models.
     """
 
     def __init__(self, peers: Sequence[Any], weights: np.ndarray, is_honest: Callable[[int], bool]) -> None:
         self._peers, self._weights, self._is_honest = peers, weights, is_honest
+        self._absorb({peer.index: Part(slice(None), peer.state.params) for peer in peers if peer.step})
         self._waiting: dict[int, dict[int, Part]] = {}
         """By step and peer."""
         for peer in peers:
@@ -42,10 +44,13 @@ class Assembly:
         while self._waiting and not any(_may_finish(peer, min(self._waiting)) for peer in self._peers):
             step = min(self._waiting)
             parts = self._waiting.pop(step)
-            honest = [part for peer, part in parts.items() if self._is_honest(peer)]
-            self._weights = _averaged(honest, _averaged(list(parts.values()), self._weights))
+            self._absorb(parts)
             for peer, part in sorted(parts.items()):
                 self._peers[peer].report(step, _averaged([part], self._weights))
+
+    def _absorb(self, parts: Mapping[int, Part]) -> None:
+        honest = [part for peer, part in parts.items() if self._is_honest(peer)]
+        self._weights = _averaged(honest, _averaged(list(parts.values()), self._weights))
 
 
 def _may_finish(peer: Any, step: int) -> bool:

@@ -131,9 +131,8 @@ def _passed(array: np.ndarray, marker: type, on_vector: OnVector) -> tuple[np.nd
         if (kind := array.dtype.kind) != "f":
             least, most = (0, 1) if kind == "b" else (np.iinfo(array.dtype).min, np.iinfo(array.dtype).max)
             changed = np.clip(np.nan_to_num(told).astype(np.float64), least, np.nextafter(float(most), 0)).round()
-        return np.where(told == vector, array.ravel(), changed.astype(array.dtype)).reshape(
-            array.shape
-        ), size_bytes
+        arrived = np.where(told == vector, array.ravel(), changed.astype(array.dtype))
+    return arrived.reshape(array.shape), size_bytes
 
 
 def _copy(content: Any) -> np.ndarray:

@@ -6,7 +6,8 @@ has read from its node or its closure at the first call.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import jax
@@ -51,10 +52,8 @@ class Passes:
     def __init__(self, peer: NodeHost, computer: Computer) -> None:
         self._peer, self._computer, self._training = peer, computer, peer.job.training
         self._engine = peer.job.training.engine
-        self._is_running = False
-        """Whether a user's function is being called."""
-        self._counted: list[tuple[int, float]] | None = None
-        """While its operations are counted: the samples and the traced operations of each call of the model."""
+        self._calls: list[tuple[Any, Any, Any]] | None = None
+        """While a user's function runs: the shapes of weights, samples and key in each call of the model."""
 
     def batch(self, number: int, size: int | None, owner: int, is_own: bool) -> Life:
         """Return samples and labels from a peer's data, or from all data if `owner` is no peer."""
@@ -79,6 +78,12 @@ class Passes:
 
     def forward(self, weights: np.ndarray, x: np.ndarray) -> Life:
         """Return the model's outputs for samples x, as an evaluation computes them."""
+        if self._engine.model.has_statistics and self._peer.job.has_private_data:
+            raise UserError(
+                f"learning.privacy.data: {self._peer.job.name} calls forward, whose BatchNorm takes its "
+                "statistics from all peers' private samples; use compute(self.model, weights, x), which takes "
+                "those of x, or use GroupNorm or LayerNorm"
+            )
         model = for_inference(self._engine.model, weights, self._engine.dataset)
         pieces = np.split(x, range(model.scored_together, len(x), model.scored_together))
         outputs = np.concatenate([_in_inference(model, weights, piece) for piece in pieces])
@@ -88,20 +93,14 @@ class Passes:
     def model(self, weights: Any, x: Any) -> Any:
         """Return the model's outputs in training, within a user's function."""
         job, model = self._peer.job, self._engine.model
-        if not self._is_running:
+        if self._calls is None:
             raise ValueError("model is for functions given to compute or differentiate; here, use forward")
         if "export" not in job.used and model.is_native:
             with jax.ensure_compile_time_eval():
                 require_export(model, self._training.genesis.params, self._engine.dataset, "Node.model")
             job.used.add("export")
-        key = None
-        if model.takes_key:  # counting draws nothing, so stated flops change no result
-            is_counting = self._counted is not None
-            key = (
-                np.zeros(2, np.uint32) if is_counting else self._peer.rng.integers(2**32, size=2, dtype=np.uint32)
-            )
-        if self._counted is not None:
-            self._counted.append((len(x), count_flops(_in_training.trace(model, weights, x, key).jaxpr)))
+        key = self._peer.rng.integers(2**32, size=2, dtype=np.uint32) if model.takes_key else None
+        self._calls.append(jax.eval_shape(lambda: (weights, x, key)))
         return _in_training(model, weights, x, key)
 
     def compute(self, function: Callable[..., Any], args: Sequence[Any], flops: float | None) -> Life:
@@ -130,24 +129,38 @@ class Passes:
                 f"The functions of {name} are not portable, so their bits depend on the machine.",
                 "unportable_rule",
             )
-        self._is_running = True
-        with full_precision():
-            result = function(*args)
-        self._is_running = False
-        return jax.tree.map(np.array, result)
+        with self._running(), full_precision():
+            return jax.tree.map(np.array, function(*args))
+
+    @contextmanager
+    def _running(self) -> Iterator[list[tuple[Any, Any, Any]]]:
+        """Allow calls of the model within a block, and collect them."""
+        self._calls = []
+        try:
+            yield self._calls
+        finally:
+            self._calls = None
 
     def _count(self, function: Callable[..., Any], args: Sequence[Any], places: Sequence[int]) -> float:
         """Return the nominal operations of a call; only the arguments at `places` are traced."""
+        model, generator = self._engine.model, self._peer.rng.bit_generator
+        drawn = generator.state
 
         def of_traced(traced: dict[int, Any]) -> Any:
             return function(*(traced.get(place, one) for place, one in enumerate(args)))
 
-        self._is_running, self._counted = True, []
-        flops = count_flops(jax.make_jaxpr(of_traced)({place: args[place] for place in places}))
-        samples = sum(count for count, _ in self._counted)
-        flops -= sum(traced for _, traced in self._counted)  # the model declares its own
-        self._is_running, self._counted = False, None
-        return self._nominal_flops(samples, flops)
+        try:
+            with self._running() as calls:
+                flops = count_flops(jax.make_jaxpr(of_traced)({place: args[place] for place in places}))
+        except (TypeError, IndexError) as error:  # it has just run on values, so the tracing is at fault
+            raise ValueError(
+                f"JAX cannot trace this function to count its operations ({type(error).__name__}); state them "
+                "as flops=, or write it with jax.numpy and without branches or masks on its arguments' values"
+            ) from None
+        generator.state = drawn  # counting draws nothing, so stated flops change no result
+        of_model = sum(count_flops(_in_training.trace(model, *call).jaxpr) for call in calls)
+        samples = sum(x.shape[0] for _, x, _ in calls)
+        return self._nominal_flops(samples, flops - of_model)  # the model declares its own
 
     def _nominal_flops(self, samples: int, flops: float) -> float:
         """Return the work of the model's forward pass on some samples, and of other `flops`, in a nominal run."""

@@ -80,7 +80,8 @@ class SampleCalls(Attached):
         """Compute and return ``function(*args)``, which is written in JAX; arrays come back as NumPy's.
 
         It takes the time of `flops` operations. By default, these are the function's matrix products,
-        convolutions and calls of :meth:`model`, and grow with ``learning.nominal_parameters``.
+        convolutions and calls of :meth:`model`, and grow with ``learning.nominal_parameters``. To count them,
+        JAX calls the function once more and traces its first argument.
         """
         _check_call("compute", function, args, (0,))
         return self._peer.expect("compute", self._peer.passes.compute(function, args, _flops(flops)))
@@ -104,7 +105,7 @@ def _check_call(method: str, function: Any, args: tuple[Any, ...], places: tuple
         raise ValueError(
             f"{method} takes a function and its arguments; write self.{method}(function, weights, x)"
         )
-    if not all(isinstance(place, int) and 0 <= place < len(args) for place in places):
+    if not places or not all(isinstance(place, int) and 0 <= place < len(args) for place in places):
         raise ValueError(f"wrt names positions of arguments, here from 0 to {len(args) - 1}; got {places!r:.40}")
 
 

@@ -1,5 +1,7 @@
 """A node's batches, passes, functions, signals and parts of a model."""
 
+import re
+
 import jax
 import numpy as np
 import optax
@@ -9,7 +11,20 @@ from adversaries import ADVERSARIES
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine, attack_decides
 from simdfl.protocols.node import Node, Signal, Update
-from tests.support.nodes import CRASH, FLIP, ROUNDS, STEPS, N, codes, each_step, noticed_keys, run, world_of
+from simdfl.releases.revisions import corrections_since
+from tests.support.nodes import (
+    CRASH,
+    FLIP,
+    ROUNDS,
+    STEPS,
+    N,
+    PlainFedAvg,
+    codes,
+    each_step,
+    noticed_keys,
+    run,
+    world_of,
+)
 
 D, PRIVATE = 84, {"learning.privacy.data": "private"}
 SHORT = {"protocol.steps": 2, "peers.count": 3}
@@ -107,6 +122,23 @@ def test_a_function_reads_the_present_values_and_stated_operations_do_not_grow()
         assert (value, list(gradient), took_s) == (2 * step, [step, step], pytest.approx(1))
 
 
+def test_a_function_draws_the_same_whether_its_operations_are_counted_or_stated():
+    def drawing(flops):
+        return lambda node: node.compute(lambda x: x + node.rng.random(), np.float32(0), flops=flops)
+
+    assert seen_by(drawing(None), SHORT)[0] == seen_by(drawing(1), SHORT)[0]
+
+
+def test_the_model_stays_refused_outside_of_a_function_that_has_failed():
+    def body(node):
+        with pytest.raises(ZeroDivisionError):
+            yield from node.compute(lambda x: x / 0, 1)
+        node.model(node.initial_weights, np.ones((1, 20)))
+
+    with pytest.raises(UserError, match="use forward"):
+        seen_by(body, SHORT)
+
+
 def test_a_compiled_function_of_the_model_has_the_same_value_and_time():
     def body(node):
         w, (x, _) = node.initial_weights, (yield from node.batch())
@@ -201,14 +233,21 @@ def test_an_update_of_ones_own_functions_is_attacked_as_the_shipped_one(name):
         (lambda node: node.forward(node.initial_weights, np.ones(20)), {}, "samples of shape"),
         (lambda node: node.model(node.initial_weights, np.ones((1, 20))), {}, "use forward"),
         (lambda node: node.differentiate(np.sum, 1.0, wrt=1), {}, "wrt"),
+        (lambda node: node.differentiate(np.sum, 1.0, wrt=()), {}, "wrt"),
+        (lambda node: node.compute(np.tanh, np.ones(2)), {}, "flops="),
+        (lambda node: node.compute(lambda x: x[x > 0], np.ones(2)), {}, "flops="),
+        (lambda node: node.differentiate(lambda w: w[0] if w[0] > 0 else w[1], np.ones(2)), {}, "flops="),
+        (lambda node: node.compute(jax.jit(lambda x: np.tanh(x)), np.ones(2)), {}, "TracerArrayConversion"),
         (lambda node: node.send(0, "x", Signal(np.ones(2), -1)), {}, "nominal_bytes"),
         (lambda node: node.finish(np.ones(3), at=slice(2)), {}, r"shape \(2,\)"),
         (lambda node: node.aggregate({0: np.ones(3), 1: np.ones(2)}, name="x"), {}, r"shape \(3,\)"),
     ],
 )
 def test_what_cannot_work_is_refused_with_its_cause(body, changes, words):
-    with pytest.raises((UserError, ValueError), match=words):
+    with pytest.raises((UserError, ValueError)) as refusal:
         run(each_step(body), changes)
+    # The message also quotes the case's own line, which holds these words.
+    assert any(re.search(words, line) for line in str(refusal.value).splitlines() if ".py:" not in line)
 
 
 @pytest.mark.extended
@@ -224,6 +263,50 @@ def test_a_module_that_only_torch_computes_runs_forward_and_is_refused_within_a_
     assert seen[0, 0].shape == (3, 4)
     with pytest.raises(UserError, match=r"Node\.model needs JAX"):
         seen_by(lambda node: own_gradient(node, node.initial_weights), changes)
+
+
+@pytest.mark.extended
+def test_no_forward_pass_takes_statistics_from_private_samples():
+    nn = pytest.importorskip("torch.nn")
+    changes = SHORT | {"learning.model": nn.Sequential(nn.BatchNorm1d(20), nn.Linear(20, 4))}
+    x = np.eye(3, 20, dtype=np.float32)
+
+    def forward(node):
+        return node.forward(node.initial_weights, x)
+
+    with pytest.raises(UserError, match="private samples"):
+        seen_by(forward, changes, PRIVATE)
+    cured, _ = seen_by(lambda node: node.compute(node.model, node.initial_weights, x), changes, PRIVATE)
+    assert cured[0, 0].shape == seen_by(forward, changes)[0][0, 0].shape == (3, 4)
+
+
+def test_a_server_without_a_model_is_not_told_that_nothing_was_learned():
+    class Personal(PlainFedAvg):
+        def serve(self):
+            for _ in range(self.steps):
+                yield from self.sleep(1)
+                self.finish(self.initial_weights)
+
+        def run(self):
+            w = self.initial_weights
+            for _ in range(self.steps):
+                w = self.descend(w, (yield from self.gradient(w)))
+                self.finish(w)
+
+    class Idle(Personal):
+        def run(self):
+            yield from self.sleep(1)
+
+    assert "nothing_learned" not in codes(run(Personal, SHORT))
+    assert "nothing_learned" in codes(run(Idle, SHORT))
+
+
+def test_a_stored_speed_up_of_zero_is_outdated():
+    world = world_of(each_step(lambda node: node.sleep(1)), SHORT)
+    assert world.run().summary["speed_up"] is None
+    for stored, is_outdated in [(0.0, True), (None, False), (2.5, False)]:
+        found = corrections_since("0.9.0.dev2", world.scenario, {"figures": {"speed_up": stored}})
+        assert any("speed_up" in one.what for one in found) == is_outdated
 
 
 def test_settings_of_the_shipped_gradient_are_said_to_be_unused():
@@ -370,6 +453,21 @@ def test_parts_are_completed_by_the_honest_holders_of_the_same_step(changes, oth
     assert list(last[:20]) == [4] * 10 + [4 + others[-1]] * 10
     np.testing.assert_array_equal(first[20:], world.training.genesis.params[20:])
     assert world.observer.step_rows()[-1]["finished_s"] == end_s
+
+
+@pytest.mark.parametrize("first_with_parts", [{0: 2, 1: 2}, {0: 9, 1: 0}])
+def test_the_first_part_is_completed_by_the_whole_models_before_it(first_with_parts):
+    class Narrowing(Node):
+        pattern = "all"
+
+        def run(self):
+            for step in range(self.steps):
+                yield from self.sleep(1 + self.index / 10)
+                self.finish(np.full(D, 7), at=slice(4) if step >= first_with_parts[self.index] else None)
+
+    world = world_of(Narrowing, {"peers.count": 2, "protocol.steps": first_with_parts[1] + 1})
+    world.run()
+    assert set(world.peers[1].state.params) == {7}
 
 
 def test_no_step_waits_for_the_part_of_a_peer_that_has_gone_for_good():

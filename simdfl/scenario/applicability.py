@@ -88,7 +88,7 @@ def replays_moments(settings: Any) -> bool:
 def replay_steps(settings: Any) -> int:
     """Return the period after which a verified job's peers restart their state; 0 if they replay none."""
     has_state = settings.learning.compression.feedback > 0 or replays_moments(settings)
-    return int(settings.protocol.replay_steps) if has_state else 0
+    return int(min(settings.protocol.replay_steps, settings.protocol.steps)) if has_state else 0
 
 
 def can_convict(settings: Any) -> bool:

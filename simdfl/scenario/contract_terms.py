@@ -205,12 +205,12 @@ def check_replays(settings: Any, n_peers: int, byzantine: int) -> None:
     is_tolerant = protocol.arithmetic.name == "tolerant"
     has_few_checkers = count_checkers(settings, n_peers, byzantine) < max(1, byzantine)
     obstacles = [
+        (protocol.replay_steps == 1, "a period of one step carries nothing", "protocol.replay_steps: 8"),
         (is_private, "a replay needs the samples of every update", "learning.privacy.data: public"),
         (is_tolerant, "a replay needs the same bits on all devices", "protocol.arithmetic.name: portable"),
         (
             has_few_checkers,
-            f"a peer knows its checkers for a whole period, so it needs at least {max(1, byzantine)} for one of "
-            "them to be honest",
+            "replays need as many checkers as there can be Byzantine peers, since a peer knows them in advance",
             "protocol.checks: all",
         ),
         (protocol.validators, "a validator has no time to replay a period", "protocol.validators: 0"),

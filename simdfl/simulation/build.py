@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import networkx as nx
@@ -298,7 +299,8 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
                 "learning.nominal_parameters",
             )
         )
-    packing = make_packing(section.compression, len(params), model.is_portable, model.shapes)
+    make = partial(make_packing, section.compression, len(params), model.is_portable, model.shapes)
+    packing = witnessed(make) if traits.is_checked else make()
     size_bytes, sizes = packing.compression.size_bytes, engine.sizes
     if (
         is_own(section.compression.name)
@@ -317,7 +319,6 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
 def _guard_recomputations(training: Training) -> list[Notice]:
     """Make sure that a recomputation has the first one's bits; return a notice if the device varies them."""
     engine = training.engine
-    training.packing = witnessed(training.packing)
     training.witnesses = witnesses_of(training.optimiser, engine.local_steps, training.n_parameters)
     if engine.keep_first_bits(training.genesis.params):
         return []

@@ -1,21 +1,22 @@
 """Refuses a user's compression or optimiser that remembers earlier calls, in protocols that recompute updates.
 
 All peers of a simulation share one such object, and a cache answers most recomputations. So a check would pass
-although no other machine could repeat the result. Instead, a fixed input is computed again throughout the run.
+although no other machine could repeat the result. So calls are really repeated throughout the run.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
-from functools import cached_property
+from copy import deepcopy
+from dataclasses import dataclass, field
+from functools import partial
 
 import jax.numpy as jnp
 import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.learning.engine.local_steps import LocalSteps
-from simdfl.learning.optimisation.compression import PORTABLE, Packing
+from simdfl.learning.optimisation.compression import PORTABLE, Compression, Packing
 from simdfl.learning.optimisation.optimisers import Optimiser
 from simdfl.plugins.registry import is_own
 from simdfl.rng import Rng
@@ -35,10 +36,6 @@ class Witness:
             raise UserError(self._refusal)
 
 
-def _trial_vector(size: int) -> np.ndarray:
-    return Rng(0).stream("hidden-state").standard_normal(size, np.float32)
-
-
 def witnesses_of(outer: Optimiser, rounds: LocalSteps | None, size: int) -> list[Witness]:
     """Return a witness for each optimiser of a run that is the user's own, for `size` parameters."""
     optimisers = {"learning.optimiser": outer}
@@ -53,7 +50,7 @@ def _is_foreign(name: str) -> bool:
 
 def _first_step(key: str, optimiser: Optimiser, size: int) -> Witness:
     """Return the witness of an optimiser's first step. Compiling that would freeze Python's state."""
-    vector = jnp.asarray(_trial_vector(size))
+    vector = jnp.asarray(Rng(0).stream("hidden-state").standard_normal(size, np.float32))
 
     def step() -> bytes:
         return optimiser.state_bytes(optimiser.change(vector, optimiser.rule.init(vector), vector))
@@ -74,31 +71,43 @@ HAS_MEMORY = (
 
 @dataclass(frozen=True)
 class WitnessedPacking(Packing):
-    """A :class:`Packing` that encodes each update twice, and a fixed vector in between."""
+    """A :class:`Packing` that repeats each encoding with an unused compression, which `make_unused` returns.
 
-    @cached_property
-    def witness(self) -> Witness:
-        """The witness of encoding and decoding."""
-        vector = _trial_vector(self.size)
+    That finds state in the object. State outside of it shows when the run's first update is encoded again.
+    """
 
-        def round_trip() -> bytes:
-            content = self.compression.pack(vector.copy())
-            return content + self.unpack(content).tobytes()
-
-        return Witness(round_trip, HAS_MEMORY)
+    make_unused: Callable[[], Compression] = field(kw_only=True)
+    _witnesses: list[Witness] = field(default_factory=list, init=False)
 
     def pack(self, update: np.ndarray, left_out: bytes = b"") -> tuple[bytes, bytes]:
         """Return what :meth:`Packing.pack` does, unless that depends on earlier calls."""
-        witness = self.witness
         packed = super().pack(update, left_out)
-        witness.confirm()
-        if super().pack(update, left_out) != packed:
+        if self._round_trip(update, left_out) != b"".join([*packed, self.unpack(packed[0]).tobytes()]):
             raise UserError(HAS_MEMORY)
+        if not self._witnesses:
+            self._witnesses.append(Witness(partial(self._round_trip, update.copy(), left_out), HAS_MEMORY))
+        self._witnesses[0].confirm()
         return packed
 
+    def _round_trip(self, update: np.ndarray, left_out: bytes) -> bytes:
+        """Return the message, the residual and the decoded values that an unused compression gives."""
+        unused = Packing(self.make_unused(), self.feedback, self.size, self.is_portable)
+        content, residual = unused.pack(update, left_out)
+        return b"".join([content, residual, unused.unpack(content).tobytes()])
 
-def witnessed(packing: Packing) -> Packing:
-    """Return a packing that refuses hidden state, unless its compression is a shipped one."""
+
+def witnessed(make: Callable[[], Packing]) -> Packing:
+    """Return what `make` does; if the compression is the user's own, so that it refuses hidden state."""
+    packing = make()
     if type(packing.compression) in PORTABLE.values():
         return packing
-    return WitnessedPacking(packing.compression, packing.feedback, packing.size, packing.is_portable)
+    unused = make().compression
+
+    def make_unused() -> Compression:
+        try:
+            return deepcopy(unused)  # a constructor may compile functions, which a copy shares
+        except TypeError:  # it holds something like a lock
+            return make().compression
+
+    fields = packing.compression, packing.feedback, packing.size, packing.is_portable
+    return WitnessedPacking(*fields, make_unused=make_unused)

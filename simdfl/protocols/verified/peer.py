@@ -102,9 +102,9 @@ class Member(LinkTiming, BackOff):
 
     def oldest_kept(self, step: int) -> int:
         """Return the oldest step that all peers store during `step`; a suspended peer may still be at it."""
-        return self._first_needed(step - self.job.terms.window - 1)
+        return step - self.job.terms.window - 1
 
-    def _first_needed(self, step: int) -> int:
+    def first_replayed(self, step: int) -> int:
         """Return the oldest step whose weights a check of this one can need: a replay begins with its period."""
         period = self.job.terms.replay_steps
         return step - step % period if period else step
@@ -114,18 +114,20 @@ class Member(LinkTiming, BackOff):
         self.records[record.step], self.own_step, self.skips_steps = record, record.step, False
         history, oldest = self.history, self.oldest_kept(record.step)
         disputed = {case["step"] for case in history.open_cases.values()} | set(self.judging)
-        disputed |= {each for step in disputed for each in range(self._first_needed(step), step)}
+        replayed = {each for step in (oldest, *disputed) for each in range(self.first_replayed(step), step)}
         disputed |= {step - 1 for step in disputed}  # the step that a challenged validator checked
         disputed |= history.rollbacks.on_request(record.step)
         for step in [step for step in self.records if step < oldest and step not in disputed]:
-            del self.records[step]
+            if step not in replayed:
+                del self.records[step]
             self.own_gradients.pop(step, None)
             self.rounds.pop(step, None)
         before = {history.residual_step(step, self.index) for step in (oldest, *disputed)}
         self.left_out = {step: rest for step, rest in self.left_out.items() if step >= oldest or step in before}
         of_chain = ("Locked", "StepOpened", "Phase", "StateAgreed", "Withheld", "Paused", "Summed")
-        by_step = ("GRADIENT", "SHOWN", "STATE", "SUM", GRACE, *(f"chain:{event}" for event in of_chain))
+        by_step = ("GRADIENT", "SHOWN", "SUM", GRACE, *(f"chain:{event}" for event in of_chain))
         self.inbox.forget(by_step, oldest, disputed)
+        self.inbox.forget(("STATE",), oldest, disputed | replayed)
 
     @property
     def newest_epoch(self) -> int:

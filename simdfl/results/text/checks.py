@@ -23,8 +23,8 @@ def checks_sentence(tables: RunTables) -> str:
     if memory_bytes := figures.get("replay_memory_bytes"):
         period = tables.settings(tables.main)["protocol.replay_steps"]
         sentence += (
-            f" Residuals and local moments restarted every {period} steps, whereas unverified protocols keep "
-            f"them; replays took up to {format_bytes(memory_bytes)} of a peer's memory."
+            f" The peers' carried state restarted every {period} steps, whereas unverified protocols keep "
+            f"it; replays took up to {format_bytes(memory_bytes)} of a peer's memory."
         )
     if free is None:
         return sentence

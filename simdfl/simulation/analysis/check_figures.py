@@ -61,7 +61,7 @@ def _replay_memory_bytes(world: World, honest: list[VerifiedPeer]) -> int | None
         return None
     replica_bytes = training.left_out_bytes() + training.moments_bytes()
     replicas = max((peer.counters.most_replicas for peer in honest), default=0)
-    older_states = min(world.job.terms.replay_steps, world.job.terms.steps) - 1
+    older_states = world.job.terms.replay_steps - 1
     return replicas * replica_bytes + older_states * training.state_bytes(training.genesis)
 
 

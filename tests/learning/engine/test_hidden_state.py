@@ -29,7 +29,7 @@ class WarmStart(Stateless):
 
     def factor(self, values):
         last = self.__dict__.get("last", 1.0)
-        self.__dict__["last"] = 1 + abs(values[0])
+        self.__dict__["last"] = 1 + abs(values).max()
         return last
 
 
@@ -37,14 +37,39 @@ class Scheduled(Stateless):
     """It changes only after many calls, long after any probe at the start."""
 
     def factor(self, values):
-        return 1 + (next(self.__dict__.setdefault("calls", itertools.count())) > 40)
+        return 1 + (next(self.__dict__.setdefault("calls", itertools.count())) > 15)
 
 
 class Seldom(Stateless):
     """A single call differs."""
 
     def factor(self, values):
-        return 1 + (next(self.__dict__.setdefault("calls", itertools.count())) == 20)
+        return 1 + (next(self.__dict__.setdefault("calls", itertools.count())) == 12)
+
+
+class RunningPeak(Stateless):
+    """It scales by the largest value so far, which any large trial vector would fix for good."""
+
+    def factor(self, values):
+        self.__dict__["peak"] = max(self.__dict__.get("peak", 0.0), abs(values).max())
+        return 1 / self.peak
+
+
+class SharedSchedule(Stateless):
+    """Its counter is outside of the object, so that an unused copy follows it too."""
+
+    calls = None
+
+    def factor(self, values):
+        return 1 + (next(SharedSchedule.calls) > 40)
+
+
+class Unseeded(Stateless):
+    def __init__(self):
+        self.__dict__["drawn"] = np.random.default_rng().uniform(1, 2)
+
+    def factor(self, values):
+        return self.drawn
 
 
 def scaled_by(factor):
@@ -71,8 +96,9 @@ def calling_back(learning_rate):
 
 
 @pytest.mark.parametrize("protocol", ["verified", "btard"])
-@pytest.mark.parametrize("kind", [WarmStart, Scheduled, Seldom])
+@pytest.mark.parametrize("kind", [WarmStart, Scheduled, Seldom, RunningPeak, SharedSchedule, Unseeded])
 def test_a_compression_with_memory_is_refused(kind, protocol):
+    SharedSchedule.calls = itertools.count()
     with pytest.raises(UserError, match=r"learning\.compression"):
         run_small(*JOB, f"protocol.name={protocol}", f"learning.compression.name={__name__}:{kind.__name__}")
 

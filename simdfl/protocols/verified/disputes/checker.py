@@ -101,9 +101,8 @@ class Checker:
         busiest_s = (recomputations + 1) * terms.work_s / (terms.checks + 1)
         has_replays = recomputations > terms.checks and step - 1 in self._began_s
         finished_s = self._began_s[step - 1] + busiest_s if has_replays else 0.0
-        opened_s = peer.chain.when_s(peer.chain.opened_in[step].timestamp_s)
-        halfway_s = (opened_s + peer.latest_s()) / 2.0  # later, a peer could be suspended as late
-        while peer.env.now < halfway_s and not (peer.is_in_grace or peer.is_past_commit(step)):
+        until_s = peer.latest_s() - peer.chain.block_time_s  # by then, a checker that is behind defers its checks
+        while peer.env.now < until_s and not (peer.is_in_grace or peer.is_past_commit(step)):
             if peer.history.is_court_busy:  # votes may have kept the busiest checker from all its work
                 finished_s = peer.env.now + busiest_s
             if peer.env.now >= finished_s:

@@ -7,6 +7,8 @@ of acquittal and conviction.
 
 from __future__ import annotations
 
+from functools import partial
+from operator import contains
 from typing import Any
 
 from contracts_model import Finding
@@ -52,7 +54,7 @@ class Checks:
     ) -> None:
         self._peer, self._evidence, self._membership = peer, evidence, membership
         self._sums = sums
-        self._replicas = Replicas(peer, self.record_of, self.compute_again, self._is_committed)
+        self._replicas = Replicas(peer, self._weights_of, self.compute_again, self._is_committed)
 
     # ---- validation
 
@@ -95,16 +97,22 @@ class Checks:
         A peer that missed the step fetches them from others. Without them it abstains.
         """
         history = self._peer.history
-        record = self._peer.records.get(step)
-        if record is None:
-            if (state := (yield from self._membership.fetch(step))) is None:
-                return None
-            record = StepRecord(step, state, history.randomness[step], history.at_work[step])
+        if (record := (yield from self._weights_of(step))) is None:
+            return None
         if self._sums is not None and history.is_summed(step) and record.header is None:
             if (header := (yield from self._sums.header(step))) is None:
                 return None
             record.header = header
         return record
+
+    def _weights_of(self, step: int) -> Life:
+        """Return the own record of a step, or one with fetched weights; None if these are unavailable."""
+        peer, history = self._peer, self._peer.history
+        if step in peer.records:
+            return peer.records[step]
+        is_genesis = step == 0 and peer.job.terms.replay_steps  # a replay needs it even if it is unconfirmed
+        state = peer.job.training.genesis if is_genesis else (yield from self._membership.fetch(step))
+        return None if state is None else StepRecord(step, state, history.randomness[step], history.at_work[step])
 
     def _examine(self, record: StepRecord, suspect: int, until_s: float, wide: float, narrow: float) -> Life:
         """Return the finding on the gradient that `suspect` committed to in a step.
@@ -116,7 +124,7 @@ class Checks:
         if not self._peer.has_data(suspect):
             return Finding.GUILTY
         if self._peer.job.terms.replay_steps:
-            is_valid = yield from self._replicas.is_valid(step, suspect)
+            is_valid = yield from self._replicas.is_valid(record, suspect)
             return {True: Finding.NOT_GUILTY, False: Finding.GUILTY}.get(is_valid)
         self._evidence.request(step, suspect, "LEFT OUT")  # prefetch: needed only after the recomputation
         if not (yield from self._evidence.get(step, suspect, until_s, "GRADIENT", "BATCH")):
@@ -232,7 +240,7 @@ class Checks:
         griefing by free challenges, each of which makes all peers recompute.
         """
         record, suspect = (yield from self.record_of(case["step"])), case["suspect"]
-        if record is None or not (yield from self._replay_while_open(case)):
+        if record is None or not (yield from self._replay_while_open(case, record)):
             return None
         until_s = self._peer.env.now + wait_s  # evidence is requested only now, so the full wait applies
         finding = yield from self._examine(record, suspect, until_s, CONVICTION_MARGIN, ACQUITTAL_MARGIN)
@@ -240,18 +248,15 @@ class Checks:
             finding = yield from self.judge_error(record, suspect, until_s)
         return Finding.NOT_GUILTY if finding == Finding.NEITHER and not case["was_drawn"] else finding
 
-    def _replay_while_open(self, case: dict[str, Any]) -> Life:
-        """Replay the updates on which a challenged one builds; return False if the dispute closes meanwhile."""
-        peer, history, suspect = self._peer, self._peer.history, case["suspect"]
+    def _replay_while_open(self, case: dict[str, Any], record: StepRecord) -> Life:
+        """Replay up to a challenged update, after the own gradient; return False if the dispute closes first."""
+        peer, present = self._peer, self._peer.own_step
         if not peer.job.terms.replay_steps:
             return True
-        present = peer.own_step
         while peer.races_for_grace(present):
             yield peer.env.sleep(peer.chain.block_time_s)
-        for step in history.steps_to_replay(case["step"], suspect)[:-1]:
-            if (yield from self._replicas.is_valid(step, suspect)) is None or case["case"] in history.closed:
-                return False
-        return True
+        is_open = partial(contains, peer.history.open_cases, case["case"])
+        return (yield from self._replicas.is_valid(record, case["suspect"], is_open)) is not None
 
     def judge_error(self, record: StepRecord, suspect: int, until_s: float) -> Life:
         """Return the finding on a mismatching gradient, which is excused if it is a canary.

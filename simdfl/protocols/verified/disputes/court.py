@@ -129,11 +129,13 @@ class Court:
         """Wait until this peer has time for a dispute; return whether it is still open.
 
         With exact rollbacks, one stake opens a dispute for each step of the window. If a voter queued them all on
-        its device at once, its own gradient would miss the deadline behind them.
+        its device at once, its own gradient would miss the deadline behind them. Replays are so long that it
+        takes one at a time, which leaves half of the device to its checks.
         """
         peer, terms = self._peer, self._peer.job.terms
-        most = disputes_at_once(terms.validators, terms.byzantine, has_checkers=True)
-        while terms.exact_rollbacks and len(peer.judging) >= most:
+        usual = disputes_at_once(terms.validators, terms.byzantine, has_checkers=True)
+        most = 1 if terms.replay_steps else usual
+        while (terms.exact_rollbacks or terms.replay_steps) and len(peer.judging) >= most:
             self._turns.append(turn := peer.env.event())
             yield turn
         is_open = number in peer.history.open_cases

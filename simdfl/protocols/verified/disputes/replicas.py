@@ -32,18 +32,19 @@ class Replicas:
     ----------
     peer : Member
         The local peer.
-    record_of, compute_again, is_committed : callable
-        Fetch the record of a step, spend the time of a contributor's update, and compare one with the chain.
+    weights_of, compute_again, is_committed : callable
+        Fetch a step's record without its header, spend the time of a contributor's update, and compare one with
+        the chain.
     """
 
     def __init__(
         self,
         peer: Member,
-        record_of: Callable[[int], Life],
+        weights_of: Callable[[int], Life],
         compute_again: Callable[[int], Life],
         is_committed: Callable[[StepRecord, int, Gradient], bool],
     ) -> None:
-        self._peer, self._record_of = peer, record_of
+        self._peer, self._weights_of = peer, weights_of
         self._compute_again, self._is_committed = compute_again, is_committed
         self._replicas: dict[tuple[int, int], Replica] = {}
         """By contributor, and by the step in which its state has restarted."""
@@ -52,40 +53,45 @@ class Replicas:
         self._running: dict[int, Event] = {}
         """By contributor, the last replay that has begun. Checks and votes wait for it, and build on it."""
 
-    def is_valid(self, step: int, contributor: int) -> Life:
-        """Return whether an update equals the honest replay; None if the weights of a step are unavailable."""
+    def is_valid(
+        self, record: StepRecord, contributor: int, is_wanted: Callable[[], bool] = lambda: True
+    ) -> Life:
+        """Return whether an update equals the honest replay; None if weights are missing, or it is not wanted."""
         while (running := self._running.get(contributor)) is not None and not running.triggered:
             yield running
-        if (step, contributor) not in self._is_valid:
+        if (record.step, contributor) not in self._is_valid:
             self._forget()
-            self._running[contributor] = self._peer.also(self._replay(step, contributor))
+            self._running[contributor] = self._peer.also(self._replay(record, contributor, is_wanted))
             yield self._running[contributor]
-        return self._is_valid.get((step, contributor))
+        return self._is_valid.get((record.step, contributor))
 
-    def _replay(self, last: int, contributor: int) -> Life:
+    def _replay(self, last: StepRecord, contributor: int, is_wanted: Callable[[], bool]) -> Life:
         """Recompute a contributor's updates up to a step: from its replica, or else from its last restart."""
-        peer = self._peer
-        steps = peer.history.steps_to_replay(last, contributor)
+        peer, history = self._peer, self._peer.history
+        steps = history.steps_to_replay(last.step, contributor)
         key = contributor, steps[0]
         replica = self._replicas.get(key)
         carried = Carried()
-        if replica is not None and replica.step in steps:
+        if replica is not None and replica.step in steps[:-1]:
             carried = replica.carried
             steps = [step for step in steps if step > replica.step]
         for step in steps:
-            if (record := (yield from self._record_of(step))) is None:
+            record = last if step == last.step else (yield from self._weights_of(step))
+            if record is None or not is_wanted():
                 return
             yield from self._compute_again(contributor)
             owed, carried = peer.job.replay(record, contributor, carried)
-            self._is_valid[step, contributor] = self._is_committed(record, contributor, owed)
+            if record.header is not None or not history.is_summed(step):  # else its report is unknown here
+                self._is_valid[step, contributor] = self._is_committed(record, contributor, owed)
             self._replicas[key] = Replica(step, carried)
             peer.counters.most_replicas = max(peer.counters.most_replicas, len(self._replicas))
-        if peer.history.rollbacks.last_restart(last + 1) > last:  # no update builds on this one
+        if history.rollbacks.last_restart(last.step + 1) > last.step:  # no update builds on this one
             self._replicas.pop(key, None)
 
     def _forget(self) -> None:
         """Drop the replicas that no check has needed for a dispute window, and the results of old steps."""
         peer = self._peer
-        oldest = min([peer.newest_step - peer.job.terms.window, *peer.judging])
+        disputed = [case["step"] for case in peer.history.open_cases.values()]
+        oldest = min([peer.newest_step - peer.job.terms.window, *disputed])
         self._replicas = {key: replica for key, replica in self._replicas.items() if replica.step >= oldest}
         self._is_valid = {slot: is_valid for slot, is_valid in self._is_valid.items() if slot[0] >= oldest}

@@ -210,6 +210,34 @@ def test_voters_keep_the_weights_for_the_oldest_update_that_can_be_challenged(tm
     assert_clean(result, tmp_path, banned={9})
 
 
+class Flood(Byzantine):
+    """Spend the stake on a challenge for each step of the window, each against another honest peer."""
+
+    def acts_freely(self, powers):
+        while powers.contracts["ledger"].step() < 31:
+            yield powers.next_block()
+        for back in range(1, 9):
+            powers.call("court", "accuse", int(Kind.GRADIENT), 31 - back, 1 + (4 * powers.index + back) % 7)
+
+
+@slow
+@pytest.mark.parametrize("grace", [GRACE, ("contracts.absence=penalise", "contracts.grace_percent=0")])
+def test_false_challenges_late_in_a_long_period_do_not_keep_checkers_from_a_strike(grace, tmp_path):
+    groups = f"adversaries=[{strike('sign_flip', 33, [0])}, {{name: '{__name__}:Flood', peers: [8, 9]}}]"
+    world, result = run_small(*TIMED, *grace, "protocol.replay_steps=32", "protocol.steps=44", groups)
+    assert_clean(result, tmp_path, banned={0, 8, 9})
+    assert not world.chain.history.rests.keys() & world.honest
+    usual, one_replay_of_each = 44 * 4, 10 * 32
+    assert max(peer.counters.gradients_computed for peer in world.peers) < usual + one_replay_of_each
+
+
+def test_old_updates_are_kept_no_longer_than_without_replays():
+    world, _ = run_small(*REPLAYS, TOP_K, "protocol.replay_steps=16", "protocol.steps=15")
+    peer = world.peers[0]
+    assert min(peer.records) == 0
+    assert min(step for step in range(15) if peer.inbox.peek("GRADIENT", step)) == min(peer.own_gradients) == 6
+
+
 def test_nothing_is_carried_out_of_a_step_whose_weights_nobody_could_fetch():
     rule = ExactRollbacks(window=8, replay_steps=8)
     rule.record(Event("ledger", "StateAgreed", {"step": 2}))
@@ -306,6 +334,7 @@ def test_a_straggler_and_a_slow_link_cost_at_most_a_fifth_more_than_without_stat
     ("change", "cure"),
     [
         ("protocol.checks=2", {"protocol.checks": "all"}),
+        ("protocol.replay_steps=1", {"protocol.replay_steps": 8}),
         ("protocol.checks=0", {"protocol.checks": "all"}),
         ("protocol.validators=1", {"protocol.validators": 0}),
         ("protocol.canary_permille=10", {"protocol.canary_permille": 0}),

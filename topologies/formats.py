@@ -21,6 +21,7 @@ from topologies.edge_lists import from_matrix, is_adjacency, read_adjacency_list
 from topologies.errors import TopologyError, require, too_large
 from topologies.json_graphs import read_json_graph
 from topologies.matrix_market import read_matrix_market
+from topologies.nested_lists import could_be_links
 from topologies.pajek import read_pajek
 from topologies.sizes import FILE_BYTES, QUICK_LINKS, check_links, check_nodes
 from topologies.sizes import MOST_LINKS as MOST_LINKS
@@ -142,7 +143,9 @@ def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx
     if matrix is not None and (form == "matrix" or is_adjacency(matrix)):
         values = np.column_stack([matrix.numbers(column) for column in range(len(matrix))])
         graph = _as_matrix(values, matrix.columns if matrix.has_header else None, name, most_nodes)
-        graph.graph["notes"] = matrix.notes
+        graph.graph["notes"] = list(matrix.notes)
+        if form is None and not matrix.has_header and could_be_links(list(zip(*matrix.cells))):
+            graph.graph["notes"].append(f"{name} is read as a matrix; for links, set format to edge_list.")
         return graph
     require(form != "matrix", f"{name} is no square matrix of numbers; give as many rows as columns")
     check_links(lines, name, None)

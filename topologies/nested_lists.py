@@ -10,6 +10,20 @@ import networkx as nx
 from topologies.errors import require
 
 
+def could_be_links(rows: Sequence[Sequence[Any]]) -> bool:
+    """Return whether a square could be two links, or three with values that are not 0; one of bits is a matrix.
+
+    >>> could_be_links([[0, 1], [1, 2]]), could_be_links([[0, 1], [1, 0]]), could_be_links([[0, 2], [0.5, 0]])
+    (True, False, False)
+    """
+    if len(rows) not in (2, 3) or any(len(row) != len(rows) for row in rows):
+        return False
+    ends = [[str(end).removesuffix(".0") for end in row[:2]] for row in rows]
+    are_pairs = all(a.isdecimal() and b.isdecimal() and a != b for a, b in ends)
+    have_values = all(str(value).strip("0.") for row in rows for value in row[2:])
+    return are_pairs and have_values and any(int(end) > 1 for pair in ends for end in pair)
+
+
 def lists_neighbours(rows: Sequence[Sequence[Any]], name: str) -> bool:
     """Return whether row i lists the neighbours of node i, and not the ends of a link.
 

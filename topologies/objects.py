@@ -13,7 +13,7 @@ import numpy as np
 from topologies.edge_lists import from_matrix, names_ends
 from topologies.errors import TopologyError
 from topologies.formats import read_graph
-from topologies.nested_lists import from_neighbours, lists_neighbours
+from topologies.nested_lists import could_be_links, from_neighbours, lists_neighbours
 
 
 def as_content(given: Any, value: str) -> bytes | None:
@@ -67,13 +67,18 @@ def _rows(given: Any, value: str) -> list[dict[Any, Any]]:
         return []
     if all(isinstance(one, Mapping) for one in given):
         return list(map(dict, given))
-    is_matrix = all(len(one) == len(given) and not isinstance(next(iter(one)), str) for one in given)
+    is_square = all(len(one) == len(given) and not isinstance(next(iter(one)), str) for one in given)
+    is_matrix = is_square and not (len(given) <= 3 and could_be_links(list(map(list, given))))
     if is_matrix or any(len(one) not in (2, 3) for one in given):
         return []
     thirds = [third for one in given for third in list(one)[2:]]
     if any(isinstance(third, (list, tuple)) for third in thirds):  # a matrix or three links, and no link's value
         return []
     return [row(*one) for one in given]
+
+
+def _has_empty_diagonal(rows: Any) -> bool:
+    return all(len(row) == len(rows) and list(row)[place] == 0 for place, row in enumerate(rows))
 
 
 def _unwrapped(given: Any) -> Any:
@@ -117,6 +122,8 @@ def as_graph(given: Any, name: str) -> nx.Graph:
             "or a networkx graph"
         ) from error
     graph = read_graph(content, name)
+    if (is_nested or isinstance(given, np.ndarray)) and len(given) == 2 and _has_empty_diagonal(given):
+        graph.graph["notes"].append(f"{name} is read as two links; if it is a matrix, give a networkx graph.")
     if isinstance(given, Mapping):  # a node without neighbours stands in no row
         graph.add_nodes_from(str(a) for a in given if not isinstance(a, tuple) and not len(given[a]))
     return graph

@@ -43,6 +43,7 @@ from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import as_vector, open_file
 from simdfl.auditing.replaying import Replaying, with_earlier_updates
+from simdfl.learning.data import IGNORED
 
 ROUNDING = 1e-4
 """Tolerance for CenteredClip's distance from its fixed point, relative to the norms of its inputs."""
@@ -235,7 +236,7 @@ class Steps:
         honest = None if without_lies is None else engine.evaluate(without_lies).accuracy
         data = engine.dataset
         answers = engine.model.targets(jnp.asarray(data.x_test), jnp.asarray(data.y_test))
-        return Quality(answers.size, right, honest)
+        return Quality(int(jnp.sum(answers != IGNORED)), right, honest)
 
     def _check_state(self, step: int) -> bool:
         """Return whether the weights at the beginning of a step are those that a majority named, if one did."""

@@ -22,6 +22,15 @@ from simdfl.learning.portable import host_math
 from simdfl.learning.portable.streams import is_portable
 
 DIGITS_PIXEL_MAX = 16.0
+IGNORED = -100
+"""The label that counts in no loss and no accuracy: torch's default ``ignore_index``."""
+
+
+class Numbering(NamedTuple):
+    """The `numbers` that the classes 0, 1, … had in their source, and the `names` of all, if it lists them."""
+
+    numbers: tuple[int, ...]
+    names: tuple[str, ...] = ()
 
 
 class TargetScale(NamedTuple):
@@ -41,7 +50,7 @@ class Dataset:
         What it is called.
     x_train : (n_train, *shape) float32
     y_train : (n_train,) int32
-        Labels 0 … n_classes - 1.
+        Labels 0 … n_classes - 1. Of a label for each position, some may be ``IGNORED``.
     x_test : (n_test, *shape) float32
     y_test : (n_test,) int32
     n_classes : int
@@ -64,6 +73,10 @@ class Dataset:
         written for it. All other images have their channels last.
     target_shape : tuple of int
         The shape in which a target was given, if it is an image or a sequence; it is held flat, as (n, k).
+    numbering : Numbering, optional
+        If the classes have other numbers than in their source, or that lists further ones.
+    feature_names : tuple of str
+        The columns of a table that make up a sample, in their order.
     """
 
     name: str
@@ -81,6 +94,8 @@ class Dataset:
     target_scale: TargetScale | None = field(default=None, kw_only=True)
     channels_first: bool = field(default=False, kw_only=True)
     target_shape: tuple[int, ...] = field(default=(), kw_only=True)
+    numbering: Numbering | None = field(default=None, kw_only=True)
+    feature_names: tuple[str, ...] = field(default=(), kw_only=True)
 
     def __post_init__(self) -> None:
         for array in (self.x_train, self.y_train, self.x_test, self.y_test):

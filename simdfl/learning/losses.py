@@ -6,7 +6,7 @@ The first metric of a loss is the one that tables and plots call ``accuracy``: h
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Any
 
@@ -16,6 +16,7 @@ import numpy as np
 from jax import Array, lax
 
 from simdfl.errors import UserError, wrong_return
+from simdfl.learning.data import IGNORED
 from simdfl.learning.portable import functions
 from simdfl.learning.torch_equivalents import refuse_torch_loss
 from simdfl.plugins.registry import bind, bind_rest, find, is_own
@@ -36,16 +37,24 @@ class Loss:
         targets are class labels and the metric is top-1 accuracy.
     is_by_sample : bool
         Whether it is known to be a mean over the samples, so that a batch may be padded or split.
+    ignores_labels : bool
+        Whether some positions have the label ``IGNORED``, and count in no mean.
     """
 
     mean: Callable[[Array, Array], Array]
     metrics: Metrics | None = None
     is_by_sample: bool = False
+    ignores_labels: bool = False
 
     @property
     def has_classes(self) -> bool:
         """Return whether targets are class labels, as opposed to real numbers."""
         return self.metrics is None
+
+    @property
+    def takes_logits(self) -> bool:
+        """Return whether outputs are read as logits, as they are in any task but a regression."""
+        return self.metrics is not regression_metrics
 
 
 def cross_entropy(logits: Array, labels: Array) -> Array:
@@ -76,16 +85,23 @@ def huber(outputs: Array, targets: Array, delta: float = 1.0) -> Array:
     return functions.mean(jnp.where(distances < delta, 0.5 * errors * errors, delta * (distances - 0.5 * delta)))
 
 
-def weighted_cross_entropy(logits: Array, labels: Array, weight: Sequence[float], smoothing: float) -> Array:
+def weighted_cross_entropy(
+    logits: Array, labels: Array, weight: Sequence[float] = (1.0,), smoothing: float = 0.0, ignores: bool = False
+) -> Array:
     """Return torch's cross-entropy with a weight for each class, or one for all, and smoothed labels.
 
     The sum is divided by the weights of the batch's labels. If these are all 0, it is not divided.
+    If it `ignores` them, the positions of the label ``IGNORED`` count in neither.
     """
     n_classes = logits.shape[-1]
     weights = np.broadcast_to(np.asarray(weight, np.float32), n_classes)
     shifted = logits - lax.stop_gradient(jnp.max(logits, axis=-1, keepdims=True))
     surprises = lax.log(jnp.sum(lax.exp(shifted), axis=-1, keepdims=True)) - shifted
+    is_counted = labels != IGNORED
+    labels = jnp.where(is_counted, labels, 0) if ignores else labels
     of_labels = jnp.asarray(weights)[labels]
+    if ignores:
+        of_labels, surprises = of_labels * is_counted, jnp.where(is_counted[..., None], surprises, 0.0)
     total = jnp.sum(of_labels * jnp.take_along_axis(surprises, labels[..., None], axis=-1)[..., 0])
     if smoothing:
         total = (1 - smoothing) * total + (smoothing / n_classes) * jnp.sum(weights * surprises)
@@ -243,6 +259,14 @@ def on_classes(loss: Loss) -> Loss:
         lambda outputs, labels: loss.mean(outputs, jax.nn.one_hot(labels, outputs.shape[-1])),
         is_by_sample=loss.is_by_sample,
     )
+
+
+@cache
+def ignoring_labels(loss: Loss, is_shipped: bool) -> Loss:
+    """Return a loss of classes for positions of which some are ``IGNORED``; a user's own must skip these."""
+    options = getattr(loss.mean, "keywords", {})
+    mean = partial(weighted_cross_entropy, **options, ignores=True) if is_shipped else loss.mean
+    return replace(loss, mean=mean, is_by_sample=False, ignores_labels=True)
 
 
 def make_loss(section: Any) -> Loss:

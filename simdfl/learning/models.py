@@ -7,6 +7,7 @@ C order, then the bias. The larger ones have modules of their own: ``resnet`` an
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
@@ -35,7 +36,9 @@ from simdfl.learning.modules.making import (
 )
 from simdfl.learning.portable import functions
 from simdfl.learning.pretrained.lora import pretrained
+from simdfl.notices import collecting
 from simdfl.plugins.registry import bind, check_made, find, parameters_of
+from simdfl.releases.revisions import in_force
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
     "relu": functions.relu,
@@ -233,6 +236,20 @@ def make_model(
         if framework_of(made) != TORCH:  # that one is built again from each seed
             factory, params = made, {}
     return module_model(where, factory, params, shape)
+
+
+def builds_torch_module(name: Any, params: Mapping[str, Any]) -> bool:
+    """Return whether a user's function returns a torch module, by calling it with stand-ins for the sizes."""
+    factory: Any = find("learning.model.name", name, MODELS)
+    if makes_module(factory) or not in_force().tries_model_functions:
+        return False
+    if TORCH not in sys.modules and "input_shape" in parameters_of(factory):  # a function of a JAX model
+        return False
+    try:
+        with collecting():
+            return framework_of(_call("learning.model", factory, params, Shape((32, 32, 3), 10))) == TORCH
+    except Exception:  # it may count on the true sizes; any other mistake shows when it is given them
+        return False
 
 
 def _call(where: str, factory: Any, params: Mapping[str, Any], shape: Shape) -> Any:

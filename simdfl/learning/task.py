@@ -11,8 +11,17 @@ import numpy as np
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import data_folder, named_file
 from simdfl.learning.augmentation import make_augmentation
-from simdfl.learning.data import Dataset
-from simdfl.learning.losses import LOSSES, Loss, check_weights, make_loss, multi_label_metrics, on_classes
+from simdfl.learning.data import IGNORED, Dataset
+from simdfl.learning.loaders.labels import NO_NUMBERS, with_given_numbers
+from simdfl.learning.losses import (
+    LOSSES,
+    Loss,
+    check_weights,
+    ignoring_labels,
+    make_loss,
+    multi_label_metrics,
+    on_classes,
+)
 from simdfl.learning.model import Model
 from simdfl.learning.models import make_model
 from simdfl.learning.modules import ways
@@ -20,9 +29,10 @@ from simdfl.learning.modules.adapter import BATCH
 from simdfl.learning.modules.making import Use
 from simdfl.learning.modules.model import ModuleModel
 from simdfl.learning.partitioning.partitioners import Partition
-from simdfl.learning.partitioning.peer_data import load_data
+from simdfl.learning.partitioning.peer_data import load_samples, partition_of
 from simdfl.learning.portable.streams import is_portable
 from simdfl.learning.weight_files import WEIGHTS_KEY, read_first_weights
+from simdfl.notices import as_notice, collecting, notify
 from simdfl.plugins.registry import is_own
 from simdfl.releases.revisions import in_force
 from simdfl.rng import Rng
@@ -42,17 +52,26 @@ def load_task(
         If one of them cannot be made, or they do not fit together.
     """
     loss = make_loss(section.loss)
-    data, partition = load_data(section, n_peers, rng, loss.has_classes, byzantine)
-    check_weights(section, data.n_classes)
+    notices: list[str] = []
+    try:
+        with collecting(notices):
+            data = load_samples(section, n_peers, rng, loss.has_classes, byzantine)
+            _check_targets(data, loss)
+            fitting = _with_given_numbers(section, data, is_portable(rng), way)
+        if fitting is not None:
+            notices = [one for one in notices if as_notice(one).code != "labels_numbered"]
+    finally:
+        for notice in notices:
+            notify(notice)
+    data, model = fitting or (data, _model_for(section, data, is_portable(rng), way))
+    partition = partition_of(section, data, n_peers, rng, byzantine)
     if data.y_train.dtype.kind != "f":
         loss = loss if loss.has_classes else on_classes(loss)
-    elif loss.metrics is multi_label_metrics and not all(
-        np.isin(y, (0, 1)).all() for y in (data.y_train, data.y_test)
-    ):
-        raise UserError("learning.loss: multi-label targets must be 0 or 1, with a column for each label")
+        if data.target_shape and min(data.y_train.min(), data.y_test.min()) == IGNORED:
+            loss = ignoring_labels(loss, is_shipped=not is_own(section.loss.name))
     if data.target_shape and is_own(section.loss.name):
         loss = _in_shape(loss, data.target_shape)
-    model = replace(_model_for(section, data, is_portable(rng), way), precision=section.precision)
+    model = replace(model, precision=section.precision)
     model = model.as_portable() if is_portable(rng) else model
     if loss is not LOSSES["cross_entropy"]:  # else a user's own model keeps the loss that it came with
         model = replace(model, objective=loss)
@@ -61,7 +80,38 @@ def load_task(
     return data, partition, model
 
 
+def _check_targets(data: Dataset, loss: Loss) -> None:
+    if data.y_train.dtype.kind != "f":
+        return
+    if data.class_names and not loss.takes_logits:
+        raise UserError(f"learning.dataset: the labels {NO_NUMBERS}, or multi_label with a single logit")
+    targets = (data.y_train, data.y_test)
+    if loss.metrics is multi_label_metrics and not all(np.isin(y, (0, 1)).all() for y in targets):
+        raise UserError("learning.loss: multi-label targets must be 0 or 1, with a column for each label")
+
+
+def _with_given_numbers(
+    section: Any, data: Dataset, is_portable: bool, way: str | None
+) -> tuple[Dataset, Model] | None:
+    """Return renumbered data with their source's numbers, and their model; None if that has too few outputs.
+
+    A shipped model has no numbering of its own, so it keeps only that of a source which lists its classes.
+    """
+    if data.numbering is None or not (data.numbering.names or is_own(section.model.name)):
+        return None
+    try:
+        with collecting() as notices:
+            given = with_given_numbers(data)
+            fitting = None if given is None else (given, _model_for(section, given, is_portable, way))
+    except UserError:  # a mistake that is not about the classes shows again
+        return None
+    for notice in notices:
+        notify(notice)
+    return fitting
+
+
 def _model_for(section: Any, data: Dataset, is_portable: bool, way: str | None) -> Model:
+    check_weights(section, data.n_classes)
     chosen, need = section.model, ways.need_of_jax(section, is_portable)
     use = Use(
         ways.allowed_way(way or section.passes, need),

@@ -53,6 +53,7 @@ VARYING = ("grid", "zip")
 """Keys of a sweep under which each list holds alternatives."""
 CLASS_TRACKER = re.compile(rb"\x8c\x20[0-9a-f]{32}(?=\x94Nt\x94R)")
 """What cloudpickle gives every class of this process at random."""
+WITHOUT_TORCHSCRIPT = "give the module as it was before torch.jit.script or torch.jit.trace"
 
 
 class Reference(str):
@@ -124,6 +125,8 @@ def _pickled(target: Any) -> bytes:
             pickler = _by_tensor_values(cloudpickle.Pickler, torch, is_recipe)(file)
         pickler.dump(target)
         return file.getvalue()
+    except UserError:
+        raise
     except Exception as error:  # whatever the object's own parts do
         raise UserError(
             f"{getattr(target, '__qualname__', type(target).__name__)} cannot be sent to other processes "
@@ -143,6 +146,8 @@ def _by_tensor_values(pickler: Any, torch: Any, is_recipe: bool) -> Any:
 
     class ByValues(pickler):
         def reducer_override(self, thing: Any) -> Any:
+            if isinstance(thing, (torch.jit.ScriptModule, torch.jit.ScriptFunction)):
+                raise UserError(f"TorchScript cannot be sent to other processes; {WITHOUT_TORCHSCRIPT}")
             if is_recipe and isinstance(thing, torch.nn.Parameter):
                 return torch.zeros, (1,)
             if type(thing) is torch.Tensor and not vars(thing):

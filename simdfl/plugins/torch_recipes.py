@@ -47,7 +47,7 @@ LOSS_DEFAULTS = {"reduction": "mean", "ignore_index": -100, "label_smoothing": 0
 """Those that are not None."""
 LOSS_CURES = {
     "reduction": "use the mean, and scale the learning rate",
-    "ignore_index": "give that class the weight 0",
+    "ignore_index": "replace that label by -100, which is always ignored",
     "beta": "use HuberLoss, which with delta = beta is beta times this loss",
 }
 

@@ -44,6 +44,9 @@ AS_YIELDED = "0.8.0.dev3"
 PROGRESS = "0.9.0.dev1"
 """The revision from which a job with a grace always makes progress, and slow checkers get substitutes."""
 
+AS_IN_SCRIPTS = "0.9.0.dev5"
+"""The revision from which labels, columns and recipes mean what they do in a training script."""
+
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
     _OF_FIRST,
@@ -83,6 +86,13 @@ _OF_TORCH = replace(
 )
 _OF_YIELDED = replace(_OF_TORCH, reads_as_yielded=True)
 _OF_PROGRESS = replace(_OF_YIELDED, has_patience=True)
+_OF_SCRIPTS = replace(
+    _OF_PROGRESS,
+    keeps_class_numbers=True,
+    drops_masks_and_dates=True,
+    calibrates_exactly=True,
+    tries_model_functions=True,
+)
 RULEBOOKS: Mapping[str, Rulebook] = {
     FIRST: _OF_FIRST,
     AS_LIBRARIES_DO: _OF_LIBRARIES,
@@ -93,6 +103,7 @@ RULEBOOKS: Mapping[str, Rulebook] = {
     AS_IN_TORCH: _OF_TORCH,
     AS_YIELDED: _OF_YIELDED,
     PROGRESS: _OF_PROGRESS,
+    AS_IN_SCRIPTS: _OF_SCRIPTS,
 }
 """The behaviours of each revision of the rules, oldest first. A released record never changes."""
 
@@ -427,6 +438,23 @@ CORRECTIONS: tuple[Correction, ...] = (
         lambda scenario: (
             scenario.protocol.name == "verified"
             and any(name in _ONCE_IDLE or ":" in name for name in _behaviours(scenario))
+        ),
+    ),
+    Correction(
+        AS_IN_SCRIPTS,
+        "numbered classes keep their numbers, the label -100 is ignored, and masks and dates are no features",
+        lambda scenario: "file" in scenario.learning.dataset.params or ":" in scenario.learning.dataset.name,
+    ),
+    Correction(
+        AS_IN_SCRIPTS,
+        "a torch module's BatchNorm has exact statistics, and one behind a function gets its images as any other",
+        lambda scenario: ":" in scenario.learning.model.name,
+    ),
+    Correction(
+        AS_IN_SCRIPTS,
+        "two links, or three with values, are read as links and not as a matrix",
+        lambda scenario: (
+            scenario.topology.name in ("from_file", "graph_sequence") or ":" in scenario.topology.name
         ),
     ),
 )

@@ -41,6 +41,10 @@ class Rulebook:
     """Images get their channels last, their bytes and 16-bit values scaled, and their rotation and transforms."""
     reads_as_yielded: bool = False
     """Data sets, samplers, modes and folders mean what their library yields, and each part has its own draws."""
+    keeps_class_numbers: bool = False
+    """A table's numbered classes keep their numbers where the model allows it, and the label -100 is ignored."""
+    drops_masks_and_dates: bool = False
+    """A table's dates, and its masks beside other arrays, are no features unless they are listed."""
 
     # ---- models and optimisers
 
@@ -60,6 +64,10 @@ class Rulebook:
     """An exported convolution becomes a banded product only with few input channels or narrow images."""
     calibrates_by_content: bool = False
     """The samples for BatchNorm's statistics are chosen by their content, and not by their place in the data."""
+    calibrates_exactly: bool = False
+    """Torch sums BatchNorm's statistics in the usual layout, whose error does not grow with the images."""
+    tries_model_functions: bool = False
+    """A function is known to build a torch module by what it returns, and not only by the names that it uses."""
 
     # ---- contracts
 

@@ -17,7 +17,9 @@ from simdfl.learning.engine import backend, determinism_check
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS, GradientEngine
 from simdfl.learning.engine.hidden_state import witnessed, witnesses_of
 from simdfl.learning.engine.local_steps import LocalSteps, make_local_steps
+from simdfl.learning.engine.probabilities import probability_notices
 from simdfl.learning.engine.states import own_rows, shared_states
+from simdfl.learning.losses import make_loss
 from simdfl.learning.model import Model
 from simdfl.learning.modules.ways import require_right_export
 from simdfl.learning.optimisation.compression import make_packing
@@ -136,6 +138,8 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     notices += about_training
     if scenario.learning.privacy.data == "public":
         notices += data_notices(training.engine.dataset, notices)
+    if is_own(scenario.learning.model.name) and make_loss(scenario.learning.loss).takes_logits:
+        notices += probability_notices(training.engine.model, training.genesis.params, training.engine.dataset)
     notices += foreseen(scenario)
     notices += [Notice(remark, INPUT_NOTE) for remark in remarks(scenario.model_dump(exclude={"baselines"}))]
     honest = frozenset(range(n)) - byzantine

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.learning.data import IGNORED, Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.calibration import CALIBRATION_SAMPLES as CALIBRATION_SAMPLES
 from simdfl.learning.engine.calibration import for_inference as for_inference
@@ -20,13 +20,18 @@ def accuracy_and_loss(
     model: Model, params: np.ndarray, pieces: Sequence[Records], threads: Threads | None = None
 ) -> tuple[float, float]:
     """Return accuracy and mean loss over all pieces, which `threads` compute side by side."""
-    total = sum(len(y) for _, y in pieces)
+    total = sum(_counted(model, y) for _, y in pieces)
 
     def score(piece: Records) -> tuple[float, ...]:
-        return len(piece[1]) / total, *map(float, kernels.score(local(model), params, *local(piece)))
+        return _counted(model, piece[1]) / total, *map(float, kernels.score(local(model), params, *local(piece)))
 
     scores = list(map(score, pieces)) if threads is None else threads.map(score, pieces)
     return sum(share * accuracy for share, accuracy, _ in scores), sum(share * loss for share, _, loss in scores)
+
+
+def _counted(model: Model, y: np.ndarray) -> int:
+    """Return the weight of a piece in a mean: its samples, or its labels that are not ignored."""
+    return int(np.count_nonzero(np.asarray(y) != IGNORED)) if model.objective.ignores_labels else len(y)
 
 
 def in_pieces(x: np.ndarray, y: np.ndarray, size: int = SCORED_TOGETHER) -> list[Records]:
@@ -39,8 +44,8 @@ def mean_loss(model: Model, params: np.ndarray, dataset: Dataset, x: np.ndarray,
     model = for_inference(model, params, dataset)
     if model.is_portable:
         pieces = in_pieces(x, y, model.scored_together)
-        losses = [len(piece[1]) * float(kernels.portable_loss(model, params, *piece)) for piece in pieces]
-        return math.fsum(losses) / len(y)
+        losses = [_counted(model, y) * float(kernels.portable_loss(model, params, x, y)) for x, y in pieces]
+        return math.fsum(losses) / _counted(model, y)
     size = model.scored_together if model.base_hashes else len(y)  # pieces change the last bits of a reward
     return accuracy_and_loss(model, params, in_pieces(x, y, size))[1]
 

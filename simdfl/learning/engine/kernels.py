@@ -18,6 +18,7 @@ from jax import Array
 
 from simdfl.learning import losses
 from simdfl.learning.augmentation import augmented
+from simdfl.learning.data import IGNORED
 from simdfl.learning.engine.backend import full_precision
 from simdfl.learning.model import Model
 from simdfl.learning.portable import autodiff
@@ -212,7 +213,8 @@ def score(model: Model, params: Array, x: Array, y: Array) -> tuple[Array, Array
     """
     logits, wanted = model.apply(params, x), model.targets(x, y)
     right = jnp.argmax(logits, axis=-1) == wanted if model.objective.has_classes else jnp.nan
-    return jnp.mean(right), model.objective.mean(logits, wanted)
+    counted = wanted != IGNORED if model.objective.ignores_labels else None
+    return jnp.mean(right, where=counted), model.objective.mean(logits, wanted)
 
 
 @partial(Program, freezes_first=True)
@@ -227,7 +229,7 @@ def portable_loss(interpret: Any, model: Model, params: Array, x: Array, y: Arra
 def hits(model: Model, params: Array, x: Array, y: Array) -> Array:
     """Return the accuracy (n,) of params (d,) on each sample; of a text, over all its positions."""
     right = jnp.argmax(model.apply(params, x), axis=-1) == model.targets(x, y)
-    return right.reshape(len(x), -1).mean(axis=1)
+    return right.reshape(len(x), -1).mean(axis=1, where=y != IGNORED if model.objective.ignores_labels else None)
 
 
 @inference

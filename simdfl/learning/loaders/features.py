@@ -1,6 +1,6 @@
 """Feature encoding: from the columns of a table to a model's input.
 
-Numbers and dates are scaled, missing ones replaced by the mean, texts one-hot encoded, and arrays stacked.
+Numbers are scaled, missing ones replaced by the mean, texts one-hot encoded, and arrays stacked.
 Means, scales and categories are those of the training rows alone. A notice names every column that is left out.
 """
 
@@ -10,6 +10,7 @@ import io
 import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable
+from operator import length_hint
 from typing import Any
 from unicodedata import normalize
 
@@ -40,6 +41,7 @@ LARGEST = float(np.finfo(np.float32).max)
 JOINED_ROWS = 2048
 """Columns are joined in pieces that stay in the processor's cache."""
 PIXEL_MAX = 255.0
+LIST_THEM = "params.features lists the columns to learn from"
 OTHER_CURES = "or list the column in params.categorical or params.ignore"
 
 
@@ -52,8 +54,8 @@ def make_features(
     is_portable: bool = False,
     counters: Collection[str] = (),
     size: Size = None,
-) -> np.ndarray:
-    """Return the samples (n, d) float32, or (n, *shape) of a single column of images or arrays.
+) -> tuple[np.ndarray, tuple[str, ...]]:
+    """Return the samples (n, d) float32, or (n, *shape) of one column of images or arrays, and their columns.
 
     Parameters
     ----------
@@ -83,6 +85,8 @@ def make_features(
         notify(f"{key} has no effect, as no column holds image files.", "unused_parameter", key)
     blocks, left_out, filled = [], defaultdict[str, list[Any]](list), []
     rows = np.flatnonzero(is_train)
+    if not images and in_force().drops_masks_and_dates:
+        frame = _without_masks_and_dates(frame, chosen)
     for name, column in frame.items():
         if images and name not in images and name not in chosen:
             left_out["stand beside images"].append(name)
@@ -113,7 +117,7 @@ def make_features(
                     filled.append(name)
                 blocks.append(_scaled(numbers, _known(trained), scale, is_portable).astype(np.float32)[:, None])
     for reason, names in left_out.items():
-        cure = "; params.features lists the columns to learn from" if reason == "number the rows" else ""
+        cure = f"; {LIST_THEM}" if reason == "number the rows" else ""
         notify(f"{WHERE}: columns that {reason} are left out: {listed(names)}{cure}.", INPUT_NOTE, WHERE)
     if filled:
         notify(
@@ -124,13 +128,42 @@ def make_features(
     if not blocks:
         reasons = " or ".join(left_out) or "hold the label"
         raise UserError(f"{WHERE}: no column is left to learn from, as all {reasons}; add columns of numbers")
+    used = tuple(str(name) for name in frame if not any(name in names for names in left_out.values()))
     if len(blocks) == 1:
-        return blocks[0].astype(np.float32, copy=False)
+        return blocks[0].astype(np.float32, copy=False), used
+    if not set(used) <= set(chosen) and any(holds_arrays(frame[name]) for name in used):
+        sentence = f"{WHERE}: the columns {listed(used)} are flattened and joined into one row; {LIST_THEM}."
+        notify(sentence, "columns_joined", WHERE)
     blocks = [block.reshape(len(frame), -1) for block in blocks]
     x = np.empty((len(frame), sum(block.shape[1] for block in blocks)), np.float32)
     for at in range(0, len(x), JOINED_ROWS):
         np.concatenate([block[at : at + JOINED_ROWS] for block in blocks], axis=1, out=x[at : at + JOINED_ROWS])
-    return x
+    return x, used
+
+
+def _without_masks_and_dates(frame: pd.DataFrame, chosen: Collection[str]) -> pd.DataFrame:
+    """Return the other columns, and the `chosen` ones. A mask has only 0 and 1, and another array's length."""
+    lengths = {name: length_hint(_first(frame[name])) for name in frame if holds_arrays(frame[name])}
+    bits = [name for name in lengths if len(lengths) > 1 and all(map(_are_bits, frame[name]))]
+    masked = {length for name, length in lengths.items() if name not in bits}
+    masks = [name for name in bits if lengths[name] in masked and name not in chosen]
+    dates = [name for name in frame if frame[name].dtype.kind == "M" and name not in chosen]
+    if dates and len(dates) == len(frame.columns):
+        notify(f"{WHERE}: there are only the dates in {listed(dates)} to learn from.", "masks_or_dates", WHERE)
+        return frame
+    for kind, names in (("masks", masks), ("dates", dates)):
+        if names:
+            sentence = f"{WHERE}: the {kind} in {listed(names)} do not reach the model; {LIST_THEM}."
+            notify(sentence, "masks_or_dates", WHERE)
+    return frame.drop(columns=[*masks, *dates]) if masks or dates else frame
+
+
+def _are_bits(cell: Any) -> bool:
+    try:
+        numbers = np.asarray(_nested(cell), float)
+    except (TypeError, ValueError):  # reading the column tells why
+        return False
+    return bool(((numbers == 0) | (numbers == 1)).all())
 
 
 def as_texts(column: pd.Series) -> np.ndarray:

@@ -14,6 +14,7 @@ from simdfl.errors import UserError, nearest
 from simdfl.inputs.loaded_samples import reading_of
 from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.yielded import ImageInMode
+from simdfl.learning.data import IGNORED
 from simdfl.learning.loaders.features import OTHER_CURES
 from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.pixels import is_image
@@ -326,11 +327,11 @@ def _with_modes(source: Source, modes: Mapping[str, str]) -> Source:
 
 
 def _with_classes(source: Source, classes: Mapping[str, Sequence[str]]) -> Source:
-    """Return a table with the names of classes in place of their numbers; -1 stands for no label."""
+    """Return a table with the names of classes in place of their numbers; -1 and -100 stand for no label."""
     frame = source.frame.copy(deep=False)
     numbered = [column for column in classes if column in frame and frame[column].dtype.kind in "iuf"]
     for column in numbered:
-        codes, names = frame[column].fillna(-1), list(classes[column])
+        codes, names = frame[column].fillna(-1).replace(IGNORED, -1), list(classes[column])
         is_unknown = ~codes.between(-1, len(names) - 1).to_numpy()
         if is_unknown.any() or len(set(names)) < len(names):
             raise UserError(

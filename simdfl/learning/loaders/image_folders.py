@@ -83,9 +83,10 @@ def load_image_folder(
     trained, tested = divide(parts, tests, lambda source: source.has_labels(roles))
     sources, owners = [one.part for one in tested], [one.owner for one in tested]
     dataset = make_dataset(trained, sources, roles, rng, classes, test_fraction, "standard", None, owners, size)
+    names = dataset.feature_names
     if len(trained) > 1 and len(folders) == 1:
         _note_sites(list(trained), dataset.class_names or (), class_folders)
-    return replace(dataset, name="image_folder")
+    return replace(dataset, name="image_folder", feature_names=names if len(names) > 1 else ())
 
 
 def _note_sites(sites: list[str], class_names: Sequence[str], class_folders: ClassFolders) -> None:

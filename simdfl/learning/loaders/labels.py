@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.inputs.sites import natural_key as natural_key
-from simdfl.notices import notify
+from simdfl.learning.data import IGNORED, Dataset, Numbering
+from simdfl.notices import Notice, notify
+from simdfl.releases.revisions import in_force
 
 MOST_EMPTY_CLASSES = 100
 """Numbered labels of arrays keep their numbers unless more classes than this, and most of all, would be empty."""
 FEW_CLASSES = 20
 """With more different labels than this, and fewer than three samples for each, they are taken for quantities."""
 LISTED = 6
+NO_NUMBERS = "must hold numbers for this learning.loss; for classes use cross_entropy, with an output for each"
 
 
 class Labels(NamedTuple):
@@ -28,6 +32,7 @@ class Labels(NamedTuple):
     n_classes: int
     names: tuple[str, ...] = ()
     shape: tuple[int, ...] = ()
+    numbering: Numbering | None = None
 
 
 def listed(items: Sequence[object], most: int = LISTED) -> str:
@@ -49,7 +54,7 @@ def read_labels(y: np.ndarray, what: str, classes: bool, keeps_numbers: bool = F
     what : str
         Begins a message, such as ``learning.dataset: the column 'target'``.
     classes : bool
-        Whether they are classes; else they stay numbers.
+        Whether they are classes; else they stay numbers, and two texts become 0 and 1.
     keeps_numbers : bool
         Whether integers from 0 are the classes' numbers already, as far as that is sensible.
 
@@ -60,13 +65,15 @@ def read_labels(y: np.ndarray, what: str, classes: bool, keeps_numbers: bool = F
 
     Examples
     --------
-    >>> read_labels(np.array(["yes", "no", "yes"]), "y", True)
-    Labels(y=array([1, 0, 1], dtype=int32), n_classes=2, names=('no', 'yes'), shape=())
+    >>> read_labels(np.array(["yes", "no", "yes"]), "y", True)[:3]
+    (array([1, 0, 1], dtype=int32), 2, ('no', 'yes'))
     """
     y = _typed(y, what)
+    if not classes and y.dtype.kind == "U" and y.ndim == 1 and len(np.unique(y)) == 2:
+        return for_one_logit(read_labels(y, what, True))
     if not classes:
         if y.dtype.kind not in "biuf" or abs(y.astype(float)).max() > np.finfo(np.float32).max:
-            raise UserError(f"{what} must hold numbers for this learning.loss; for classes use cross_entropy")
+            raise UserError(f"{what} {NO_NUMBERS}")
         if y.ndim > 2:
             return Labels(y.reshape(len(y), -1).astype(np.float32), y[0].size, shape=y.shape[1:])
         return Labels(y.astype(np.float32), 1 if y.ndim == 1 else y.shape[1])
@@ -75,24 +82,57 @@ def read_labels(y: np.ndarray, what: str, classes: bool, keeps_numbers: bool = F
     if y.ndim != 1:
         raise UserError(
             f"{what} has several values for a sample, shape {y.shape}; give one class for each (argmax undoes "
-            "one-hot labels), or choose a learning.loss for several targets"
+            "one-hot labels; probabilities are not taken), or choose a learning.loss for several targets"
         )
     values, codes = np.unique(y, return_inverse=True)
     are_numbers = keeps_numbers and y.dtype.kind in "iu" and values[0] >= 0
     if not are_numbers:
         _refuse_quantities(values, len(y), what)
-    if are_numbers and values[-1] > 0 and _has_few_gaps(values, what):
+    if are_numbers and values[-1] > 0 and not _has_many_gaps(len(values), int(values[-1]) + 1):
+        _note_gaps(values, int(values[-1]) + 1, what)
         return Labels(y.astype(np.int32), int(values[-1]) + 1)
     names = tuple(str(int(value) if y.dtype.kind == "f" else value) for value in values.tolist())
     if len(names) < 2:
         raise UserError(f"{what} holds only the label {listed(names)}; there must be at least two classes")
+    labels = Labels(codes.astype(np.int32), len(names), names)
     if y.dtype.kind in "iuf" and names != tuple(map(str, range(len(names)))):
-        notify(
-            f"{what} holds the labels {listed(names)}; they became the classes 0 to {len(names) - 1}.",
-            "labels_numbered",
-            "learning.dataset",
-        )
-    return Labels(codes.astype(np.int32), len(names), names)
+        return renumbered(labels, Numbering(tuple(map(int, names))), what)
+    return labels
+
+
+def renumbered(labels: Labels, numbering: Numbering, what: str) -> Labels:
+    """Return labels with the numbering of their source; a notice tells if that has other numbers."""
+    if numbering.numbers != tuple(range(labels.n_classes)):
+        given = listed(numbering.numbers)
+        sentence = f"{what} holds the labels {given}; they became the classes 0 to {labels.n_classes - 1}."
+        notify(Notice(sentence, "labels_numbered", "learning.dataset"))
+    return labels._replace(numbering=numbering)
+
+
+def with_given_numbers(data: Dataset) -> Dataset | None:
+    """Return a data set whose classes have the numbers of their source again; None if these cannot be any."""
+    if data.numbering is None or not data.has_classes or not in_force().keeps_class_numbers:
+        return None
+    numbers, names = data.numbering
+    n_classes = len(names) or max(numbers) + 1
+    if min(numbers) < 0 or (not names and _has_many_gaps(len(numbers), n_classes)):
+        return None
+    _note_gaps(np.array(numbers), n_classes, "learning.dataset: the data set")
+    given = np.array(numbers, np.int32)
+    y_train, y_test = given[data.y_train], given[data.y_test]
+    return replace(data, y_train=y_train, y_test=y_test, n_classes=n_classes, class_names=names, numbering=None)
+
+
+def for_one_logit(labels: Labels) -> Labels:
+    """Return two classes as the targets 0 and 1 of a single output."""
+    return labels._replace(y=labels.y.astype(np.float32), n_classes=1)
+
+
+def are_ignored(y: np.ndarray) -> np.ndarray:
+    """Return which samples (n,) have no class label but ``IGNORED``."""
+    if y.dtype.kind not in "if" or not in_force().keeps_class_numbers:
+        return np.zeros(len(y), bool)
+    return np.asarray((y == IGNORED).reshape(len(y), -1).all(axis=1))
 
 
 def _labels_positions(y: np.ndarray) -> bool:
@@ -103,12 +143,13 @@ def _labels_positions(y: np.ndarray) -> bool:
 
 
 def _by_position(y: np.ndarray, what: str) -> Labels:
-    if y.min() < 0:
-        raise UserError(
-            f"{what} holds the label {y.min():g}, and every position is trained on; give padding a class from 0"
-        )
-    labels = read_labels(y.ravel().astype(np.int64), what, classes=True, keeps_numbers=True)
-    return labels._replace(y=labels.y.reshape(len(y), -1), shape=y.shape[1:])
+    flat = y.reshape(len(y), -1).astype(np.int64)
+    is_counted = flat != IGNORED
+    if (lowest := flat[is_counted].min()) < 0:
+        raise UserError(f"{what} holds the label {lowest}; give padding the label {IGNORED}, which is ignored")
+    labels = read_labels(flat[is_counted], what, classes=True, keeps_numbers=True)
+    flat[is_counted] = labels.y
+    return labels._replace(y=flat.astype(np.int32), shape=y.shape[1:])
 
 
 def _typed(y: np.ndarray, what: str) -> np.ndarray:
@@ -142,18 +183,15 @@ def _refuse_quantities(values: np.ndarray, n_records: int, what: str) -> None:
     )
 
 
-def _has_few_gaps(values: np.ndarray, what: str) -> bool:
-    """Return whether ascending labels can stay the numbers of their classes; a notice tells of gaps."""
-    n_classes = int(values[-1]) + 1
-    n_empty = n_classes - len(values)
-    if n_empty > max(MOST_EMPTY_CLASSES, len(values)):
-        return False
-    if n_empty:
-        empty = np.setdiff1d(np.arange(n_classes), values).tolist()
+def _has_many_gaps(n_present: int, n_classes: int) -> bool:
+    return n_classes - n_present > max(MOST_EMPTY_CLASSES, n_present)
+
+
+def _note_gaps(present: np.ndarray, n_classes: int, what: str) -> None:
+    if empty := np.setdiff1d(np.arange(n_classes), present).tolist():
         notify(
             f"{what} holds no sample of the classes {listed(empty)}, but the model has {n_classes} outputs; "
             "np.unique(labels, return_inverse=True)[1] numbers labels without gaps.",
             "empty_classes",
             "learning.dataset",
         )
-    return True

@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.labels import read_labels
+from simdfl.learning.data import IGNORED, Dataset
+from simdfl.learning.loaders.labels import are_ignored, read_labels
 from simdfl.learning.loaders.named_splits import divide, tests_by_site
 from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, split, user_numbers
 from simdfl.notices import notify
@@ -38,8 +38,7 @@ def from_arrays(arrays: Any, where: str = "data", classes: bool = True) -> Datas
     if not isinstance(arrays, (tuple, list)) or len(arrays) != len(PARTS):
         got = len(arrays) if isinstance(arrays, (tuple, list)) else f"a {type(arrays).__name__}"
         raise UserError(f"{where}: needs the four arrays ({', '.join(PARTS)}), got {got}; or give {FORMS}")
-    x, y, part = _join({"_train": arrays[:2], "_test": arrays[2:]}, where)
-    return split("own", x, read_labels(y, f"{where}: y", classes, keeps_numbers=True), part == 1)
+    return from_parts("own", {"_train": arrays[:2]}, {"_test": arrays[2:]}, None, classes, None, (), where=where)
 
 
 def is_pairs(data: Any) -> bool:
@@ -109,23 +108,42 @@ def from_parts(
     name: str,
     parts: Parts,
     tests: Parts,
-    rng: np.random.Generator,
+    rng: np.random.Generator | None,
     classes: bool,
     test_fraction: float | None,
     user_names: Sequence[str],
     test_user_names: Sequence[str] = (),
+    where: str = WHERE,
 ) -> Dataset:
     """Return the data set of training parts, each a user's if these are named; without `tests`, hold some out."""
-    x, y, part = _join({**parts, **tests}, WHERE)
-    labels = read_labels(y, f"{WHERE}: y", classes, keeps_numbers=True)
+    x, y, part = _join({**parts, **tests}, where)
+    has_label = _has_label(y, part, [*parts, *tests], where) if classes else np.ones(len(y), bool)
+    trained_rows = has_label[part < len(parts)]
+    if not has_label.all():
+        x, y, part = x[has_label], y[has_label], part[has_label]
+    labels = read_labels(y, f"{where}: y", classes, keeps_numbers=True)
     users = part if user_names else None
     if test_user_names:
         users = user_numbers([*user_names, *test_user_names], user_names)[part]
     if tests:
         note_own_test(test_fraction)
-        return split(name, x, labels, part >= len(parts), users, None, user_names)
+        kept = None if trained_rows.all() else trained_rows
+        return split(name, x, labels, part >= len(parts), users, kept, user_names)
+    assert rng is not None
     is_test = hold_out(rng, labels, users, test_fraction)
-    return split(name, x, labels, is_test, users, ~is_test, user_names)
+    trained_rows[has_label] = ~is_test
+    return split(name, x, labels, is_test, users, trained_rows, user_names)
+
+
+def _has_label(y: np.ndarray, part: np.ndarray, suffixes: list[str], where: str) -> np.ndarray:
+    """Return which samples (n,) count; a notice tells of the others."""
+    lacks = are_ignored(y)
+    if lacks.any():
+        if empty := np.setdiff1d(part, part[~lacks]).tolist():
+            raise UserError(f"{where}: y{suffixes[empty[0]]} holds only the ignored {IGNORED}; give it labels")
+        sentence = f"{where}: {lacks.sum()} of {len(y)} samples have only the label {IGNORED}, and are left out."
+        notify(sentence, "unlabelled_rows", WHERE)
+    return ~lacks
 
 
 def _join(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]:

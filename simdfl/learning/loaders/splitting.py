@@ -125,6 +125,7 @@ def split(
         test_users=test_users,
         trained_rows=trained_rows,
         target_shape=labels.shape,
+        numbering=labels.numbering,
     )
 
 

@@ -10,7 +10,7 @@ import numpy as np
 import pandas as pd
 
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset, TargetScale
+from simdfl.learning.data import Dataset, Numbering, TargetScale
 from simdfl.learning.loaders.features import (
     Place,
     are_missing,
@@ -22,7 +22,15 @@ from simdfl.learning.loaders.features import (
     stack,
 )
 from simdfl.learning.loaders.frames import Roles, Source
-from simdfl.learning.loaders.labels import Labels, listed, natural_key, read_labels
+from simdfl.learning.loaders.labels import (
+    Labels,
+    are_ignored,
+    for_one_logit,
+    listed,
+    natural_key,
+    read_labels,
+    renumbered,
+)
 from simdfl.learning.loaders.pixels import Size
 from simdfl.learning.loaders.row_numbers import row_counters
 from simdfl.learning.loaders.spellings import spelt_alike
@@ -68,7 +76,7 @@ def make_dataset(
         counters = row_counters(frames[: len(trained)], features, chosen)
     _note_further_columns(trained, roles)
     frame = pd.concat(frames, keys=range(len(sources)))
-    has_label = _has_label(frame, roles.label, sources)
+    has_label = _has_label(frame, roles.label, sources, classes)
     frame = frame if has_label.all() else frame[has_label]
     part, place = frame.index.get_level_values(0).to_numpy(), _place(frame, sources)
     is_test = part >= len(trained)
@@ -77,7 +85,8 @@ def make_dataset(
             raise UserError(f"{WHERE}: no {what} row has a label in {listed(roles.label)}; choose another column")
 
     frame = frame.astype(dict.fromkeys(set(roles.categorical) & set(frame), "category"))
-    labels = _labels(frame, roles.label, classes, place, is_portable(rng))
+    is_class_label = roles.label[0] in trained[0].class_columns
+    labels = _labels(frame, roles.label, classes, place, is_portable(rng), is_class_label)
     note_near_misses(roles.label[0], labels.names)
     users, names = part if len(trained) > 1 else None, list(by_user)
     if roles.user:
@@ -90,7 +99,7 @@ def make_dataset(
         note_own_test(test_fraction)
     else:
         is_test = hold_out(rng, labels, users, test_fraction)
-    x = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng), counters, size)
+    x, used = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng), counters, size)
     target_scale = None
     if scale_target and classes:
         notify(
@@ -103,7 +112,7 @@ def make_dataset(
     trained_rows = has_label.copy()
     trained_rows[has_label] = ~is_test
     dataset = split("table", x, labels, is_test, users, trained_rows[:n_rows], names)
-    return replace(dataset, target_scale=target_scale)
+    return replace(dataset, target_scale=target_scale, feature_names=used)
 
 
 def _owners(test: Source, name: str | None, user: list[str], names: list[str]) -> np.ndarray:
@@ -153,12 +162,14 @@ def _place(frame: pd.DataFrame, sources: Sequence[Source]) -> Place:
     return lambda row: sources[frame.index[row][0]].place(frame.index[row][1])
 
 
-def _has_label(frame: pd.DataFrame, label: list[str], sources: Sequence[Source]) -> np.ndarray:
+def _has_label(frame: pd.DataFrame, label: list[str], sources: Sequence[Source], classes: bool) -> np.ndarray:
     """Return which rows (n,) bool have a label; a notice tells of the others."""
     lacks = frame[label].isna().any(axis=1).to_numpy().copy()
     for name in label:
         if frame[name].dtype.kind == "O" and frame[name].dtype != "category" and not holds_arrays(frame[name]):
             lacks |= are_missing(as_texts(frame[name]))
+        elif classes and frame[name].dtype.kind in "if":
+            lacks |= are_ignored(frame[name].to_numpy(float, na_value=np.nan))
     if lacks.any():
         first = _place(frame, sources)(int(lacks.argmax()))
         notify(
@@ -169,22 +180,38 @@ def _has_label(frame: pd.DataFrame, label: list[str], sources: Sequence[Source])
     return np.asarray(~lacks)
 
 
-def _labels(frame: pd.DataFrame, label: list[str], classes: bool, place: Place, portable: bool) -> Labels:
+def _labels(
+    frame: pd.DataFrame, label: list[str], classes: bool, place: Place, portable: bool, is_class_label: bool
+) -> Labels:
     what, column = f"{WHERE}: the column {listed(label)}", frame[label[0]]
     if holds_arrays(column):
         return read_labels(stack(column, place, portable), what, classes)
+    is_categorical = isinstance(column.dtype, pd.CategoricalDtype)
+    if not classes and len(label) == 1 and is_categorical and column.nunique() == 2:
+        return for_one_logit(_of_categories(column, what, is_class_label))
     if not classes or len(label) > 1:
         numbers = [as_numbers(frame[name], place, portable) for name in label]
         y = np.stack([as_texts(frame[name]) if one is None else one for name, one in zip(label, numbers)], axis=1)
         return read_labels(y[:, 0] if len(label) == 1 else y, what, classes)
-    if isinstance(column.dtype, pd.CategoricalDtype):  # the order of its categories numbers the classes
-        used = column.cat.remove_unused_categories().cat
-        labels = read_labels(used.codes.to_numpy(), what, True, keeps_numbers=True)
-        return labels._replace(names=tuple(map(str, used.categories)))
+    if is_categorical:
+        return _of_categories(column, what, is_class_label)
     if column.dtype == np.float64:
         return read_labels(column.to_numpy(), what, True)
     is_number = column.infer_objects().dtype.kind in "biuf"
     return read_labels(np.array(column.tolist()) if is_number else as_texts(column), what, True)
+
+
+def _of_categories(column: pd.Series, what: str, is_class_label: bool) -> Labels:
+    """Return the classes that occur, in the order of the column's categories."""
+    declared, used = column.cat.categories, column.cat.remove_unused_categories().cat
+    labels = read_labels(used.codes.to_numpy(), what, True, keeps_numbers=True)
+    labels = labels._replace(names=tuple(map(str, used.categories)))
+    if is_class_label and len(declared) > labels.n_classes:
+        numbers = declared.get_indexer(used.categories).tolist()
+        return renumbered(labels, Numbering(tuple(numbers), tuple(map(str, declared))), what)
+    if declared.dtype.kind in "iu" and used.categories.tolist() != list(range(labels.n_classes)):
+        return renumbered(labels, Numbering(tuple(used.categories.tolist())), what)
+    return labels
 
 
 def _users(column: pd.Series, is_test: np.ndarray, place: Place) -> tuple[np.ndarray, list[str]]:

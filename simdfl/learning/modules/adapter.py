@@ -85,8 +85,6 @@ class Adapter(ABC):
         What has made these arrays depend on the processor, if the module was built outside JAX.
     moves_channels : bool
         Whether it gives the module an image's last axis first.
-    ends_in_softmax : bool
-        Whether the outputs are known to be probabilities.
     notices : tuple of Notice
         What else a run should say about the module.
     library : str or None
@@ -105,7 +103,6 @@ class Adapter(ABC):
     inexact_params: str | None = None
     inexact_buffers: str | None = None
     moves_channels: bool = False
-    ends_in_softmax: bool = False
     notices: tuple[Notice, ...] = ()
     library: str | None = None
     passes: NativePasses | None = None

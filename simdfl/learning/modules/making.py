@@ -285,7 +285,7 @@ def _width(where: str, outputs: Any, shape: Shape, is_built: bool) -> int:
 
 def _cure_for_width(got: tuple[int, ...] | None, leading: tuple[int, ...], wanted: int, is_built: bool) -> str:
     if wanted == 2 and got in (leading, (*leading, 1)):
-        return "give it two outputs, one for each class, in place of a single logit or its sigmoid"
+        return "give it two outputs, one for each class, or train a single logit with learning.loss: multi_label"
     if got is None or leading not in (got, got[:-1]):
         return "return the logits alone, in that shape"
     head = f"give it a last layer of width {wanted}"

@@ -13,7 +13,6 @@ from jax import Array
 
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
-from simdfl.learning.losses import LOSSES
 from simdfl.learning.model import LOGITS_BYTES, Model, Slope, as_tokens, next_tokens, require_float32
 from simdfl.learning.modules.adapter import Adapter, NativePasses
 from simdfl.learning.modules.outputs import Arrangement
@@ -210,7 +209,7 @@ class ModuleModel(Model):
         return self.adapter.compare_export(self._arrays(params), self._host_inputs(batches))
 
     def check_data(self, dataset: Dataset) -> None:
-        """Refuse samples that the module would misread, and point out a softmax before the cross-entropy."""
+        """Refuse samples that the module would misread, and give the notices about it."""
         if dataset.channels_first and self.adapter.moves_channels:
             raise UserError(
                 f"learning.model: {self.name} was taken for a JAX model when the images were read, so their axes "
@@ -226,13 +225,6 @@ class ModuleModel(Model):
                 self.adapter.check_samples(x)
         for notice in self.adapter.notices:
             notify(notice)
-        if self.adapter.ends_in_softmax and self.objective is LOSSES["cross_entropy"]:
-            notify(
-                f"learning.model: {self.name} ends in a softmax, and the cross-entropy applies another, which "
-                "slows learning; return the logits or their log_softmax.",
-                "softmax_twice",
-                "learning.model",
-            )
 
     def forward(self, pieces: tuple[Array, ...], x: Array) -> Array:
         """Map x : (batch, *input_shape) to outputs (batch, …, n_classes) in inference mode."""

@@ -12,9 +12,11 @@ from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
 from simdfl.learning.datasets import load_dataset
 from simdfl.learning.losses import LOSSES, make_loss
-from simdfl.learning.own_sources import is_own_jax_model, is_torch_module
+from simdfl.learning.models import builds_torch_module
+from simdfl.learning.own_sources import is_own_jax_model
 from simdfl.learning.partitioning.partitioners import Partition, make_partition
 from simdfl.notices import as_notice, collecting, notify
+from simdfl.plugins.registry import is_own
 from simdfl.releases.revisions import in_force
 from simdfl.rng import Rng
 
@@ -29,27 +31,44 @@ def load_data(
     UserError
         If either cannot be made.
     """
-    chosen, data = section.chosen_partition, section.dataset
-    left_out = byzantine if chosen is not None and chosen.among == "honest" else ()
+    dataset = load_samples(section, n_peers, rng, classes, byzantine)
+    return dataset, partition_of(section, dataset, n_peers, rng, byzantine)
+
+
+def load_samples(section: Any, n_peers: int, rng: Rng, classes: bool, byzantine: Collection[int]) -> Dataset:
+    """Return the data set of :func:`load_data`."""
+    chosen, data, model = section.chosen_partition, section.dataset, section.model
+    is_jax = is_own_jax_model(model.name) and not builds_torch_module(model.name, model.params)
     column = chosen.params.get("column") if chosen is not None and chosen.name == "column" else None
     # Another loss may need the targets as they are, as a Poisson loss needs counts.
     scale_target = (
         not classes and make_loss(section.loss) is LOSSES["squared_error"] and in_force().scales_targets
     )
-    dataset = load_dataset(
+    return load_dataset(
         data.name,
         data.params,
         rng.stream("dataset"),
         classes=classes,
         user=column,
-        n_peers=n_peers - len(left_out),
+        n_peers=n_peers - len(_left_out(section, byzantine)),
         scale_target=scale_target,
-        for_own_jax_model=is_own_jax_model(section.model.name),
-        for_torch_module=is_torch_module(section.model.name),
+        for_own_jax_model=is_jax,
+        for_torch_module=is_own(model.name) and not is_jax,
     )
-    if left_out:
-        return dataset, _split_among_honest(section, dataset, n_peers, rng, left_out)
-    return dataset, split_data(section, dataset, n_peers, rng)
+
+
+def partition_of(
+    section: Any, dataset: Dataset, n_peers: int, rng: Rng, byzantine: Collection[int]
+) -> Partition | None:
+    """Return the partition of :func:`load_data`."""
+    if left_out := _left_out(section, byzantine):
+        return _split_among_honest(section, dataset, n_peers, rng, left_out)
+    return split_data(section, dataset, n_peers, rng)
+
+
+def _left_out(section: Any, byzantine: Collection[int]) -> Collection[int]:
+    chosen = section.chosen_partition
+    return byzantine if chosen is not None and chosen.among == "honest" else ()
 
 
 def _split_among_honest(

@@ -52,8 +52,18 @@ def number(value: float) -> str:
 def _note(data: Mapping[str, Any]) -> str:
     if "values" not in data:
         return WITHHELD
-    names = data.get("class_names")
-    if not names:
-        return ""
-    more = data["n_classes"] - len(names)
-    return f"Classes: {', '.join(map(on_one_line, names))}{f' and {more:,} more' if more > 0 else ''}."
+    sentences = []
+    if features := data.get("features"):
+        sentences.append(_listed("Features", features["first"], features["count"]))
+    renumbered, names = data.get("renumbered", {}), data.get("class_names")
+    if names and names != renumbered.get("first"):
+        sentences.append(_listed("Classes", names, data["n_classes"]))
+    if renumbered:
+        moves = [f"{label} → {number}" for number, label in enumerate(renumbered["first"])]
+        sentences.append(_listed("Labels renumbered", moves, renumbered["count"]))
+    return " ".join(sentences)
+
+
+def _listed(heading: str, first: Sequence[str], count: int) -> str:
+    more = count - len(first)
+    return f"{heading}: {', '.join(map(on_one_line, first))}{f' and {more:,} more' if more > 0 else ''}."

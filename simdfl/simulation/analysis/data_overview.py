@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -10,6 +11,7 @@ from simdfl.learning.data import Dataset
 from simdfl.simulation.recording.result import DataOverview
 
 MOST_NAMES = 12
+MOST_FEATURES = 40
 NAME_LENGTH = 40
 EXAMPLES = 10
 LEAST_SIDE, LONGEST_SIDE = 5, 64
@@ -26,15 +28,31 @@ def data_overview(data: Dataset, is_private: bool) -> DataOverview:
     if data.has_classes:
         contents["classes"] = {name: len(np.unique(y)) for name, (_, y) in splits.items()}
         contents["n_classes"] = data.n_classes
-        contents["class_names"] = [name[:NAME_LENGTH] for name in data.class_names[:MOST_NAMES]]
+        contents["class_names"] = _shortened(data.class_names)
     else:
         contents["targets"] = {name: _range(data.in_own_unit(y)) for name, (_, y) in splits.items()}
+    if given := _renumbered(data):
+        contents["renumbered"] = {"first": _shortened(given), "count": len(given)}
+    if names := data.feature_names:
+        contents["features"] = {"first": _shortened(names, MOST_FEATURES), "count": len(names)}
     if not _are_images(data) or contents["values"]["training"] is None:
         return DataOverview(sizes, contents)
     rows = _example_rows(data)
     contents["labels"] = [_label(data, data.y_train[row]) for row in rows]
     contents["black_and_white"] = _scale(*contents["values"]["training"])
     return DataOverview(sizes, contents, _pixels(data, rows, *contents["black_and_white"]))
+
+
+def _shortened(names: Sequence[str], most: int = MOST_NAMES) -> list[str]:
+    return [name[:NAME_LENGTH] for name in names[:most]]
+
+
+def _renumbered(data: Dataset) -> tuple[str, ...]:
+    """Return the labels that became 0, 1, …, if they had other numbers, or are the two classes of one logit."""
+    given = tuple(map(str, data.numbering.numbers)) if data.numbering else data.class_names
+    are_numbers = all(label.removeprefix("-").isdecimal() for label in given)
+    has_moved = given != tuple(map(str, range(len(given))))
+    return given if has_moved and (are_numbers or not data.has_classes) else ()
 
 
 def _range(values: np.ndarray) -> list[float] | None:

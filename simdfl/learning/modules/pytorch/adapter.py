@@ -96,9 +96,6 @@ class TorchAdapter(HeldModule):
         self._note_statistics(list(graph.updates))
         draws = advice.draws_in(evaluation)
         self.notices = tuple(advice.notices_about(where, self._module, self._statistics, draws))
-        self.ends_in_softmax = any(
-            step.operator == "_softmax" and step.result == graph.output for step in graph.steps
-        )
         self._looks_up = any(step.operator in LOOKUPS for step in graph.steps)
         self._output_rank = len(_output_shape(graph))
 

@@ -18,6 +18,7 @@ from simdfl.learning.modules.pytorch.copying import copy_of
 from simdfl.learning.modules.pytorch.exporting import as_array, as_batch, first_names
 from simdfl.learning.modules.pytorch.isolation import using_torch
 from simdfl.learning.modules.pytorch.places import place_of_error
+from simdfl.plugins.references import WITHOUT_TORCHSCRIPT
 from simdfl.releases.revisions import in_force
 
 
@@ -28,7 +29,9 @@ def trained_arrays(module: torch.nn.Module) -> OrderedDict[str, np.ndarray]:
 
 
 def require_trainable(module: torch.nn.Module) -> None:
-    """Refuse a module without parameters in float32 to train."""
+    """Refuse a module without parameters in float32 to train, or one with a part in TorchScript."""
+    if any(isinstance(layer, torch.jit.ScriptModule) for layer in module.modules()):
+        raise Refusal(f"the module is scripted or traced; {WITHOUT_TORCHSCRIPT}")
     for name, parameter in module.named_parameters():
         if torch.nn.parameter.is_lazy(parameter):
             raise Refusal(f"{name} has no shape yet; give the module's class, or call the module once")

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import cache
 from typing import Any, Self
 
@@ -14,10 +15,38 @@ from torch.utils._python_dispatch import TorchDispatchMode, _pop_mode, _push_mod
 _IN_USE = threading.RLock()
 
 
+class _Uncompiled:
+    """Switches ``torch.compile`` off while any thread is inside: it would trace simdfl's own modes too."""
+
+    def __init__(self) -> None:
+        self._lock, self._inside, self._stance = threading.Lock(), 0, ExitStack()
+
+    def __enter__(self) -> None:
+        with self._lock:
+            if not self._inside and "torch._dynamo" in sys.modules:  # else nothing has been compiled
+                self._stance.enter_context(torch.compiler.set_stance("force_eager"))
+            self._inside += 1
+
+    def __exit__(self, *_: Any) -> None:
+        with self._lock:
+            self._inside -= 1
+            if not self._inside:
+                self._stance.close()
+
+
+_UNCOMPILED = _Uncompiled()
+
+
 @contextmanager
 def using_torch() -> Iterator[None]:
     """Give one thread torch's global state, with gradients on and in float32; the user's state returns after."""
-    with _IN_USE, torch.inference_mode(False), torch.enable_grad(), torch.random.fork_rng(devices=[]):
+    with (
+        _IN_USE,
+        torch.inference_mode(False),
+        torch.enable_grad(),
+        torch.random.fork_rng(devices=[]),
+        _UNCOMPILED,
+    ):
         users_type = torch.get_default_dtype()
         torch.set_default_dtype(torch.float32)
         try:
@@ -36,7 +65,7 @@ def on_one_core() -> Iterator[None]:
     if users_threads != 1:
         torch.set_num_threads(1)
     try:
-        with torch.inference_mode(False), torch.autocast("cpu", enabled=False):
+        with torch.inference_mode(False), torch.autocast("cpu", enabled=False), _UNCOMPILED:
             yield
     finally:
         if users_threads != 1 and threading.current_thread() is threading.main_thread():

@@ -85,7 +85,6 @@ class NativeAdapter(HeldModule):
             raise lost_batch(module, len(x), tuple(outputs.shape))
         if not outputs.requires_grad:
             raise advice.no_gradient(module)
-        self.ends_in_softmax = type(outputs.grad_fn).__name__.startswith("SoftmaxBackward")
         require_repeatable(module, x, _output_and_gradient, DEPTH)
         require_calibration(module, x)
         require_no_memory(partial(self._copy, True), x, _output)

@@ -17,6 +17,7 @@ from simdfl.learning.modules.pytorch.isolation import OwnStream, on_one_core, se
 from simdfl.learning.modules.pytorch.places import blaming_batch, place_of_function, refusing
 from simdfl.learning.modules.pytorch.repeating import changes_tensor
 from simdfl.learning.modules.pytorch.statistics import Calibrating, statistics_of
+from simdfl.releases.revisions import in_force
 
 T = TypeVar("T")
 SCORED_TOGETHER = 64
@@ -119,6 +120,7 @@ class Passes(NativePasses):
         self._where = where
         self._copy = copy
         self._layouts = layouts
+        self._is_exact = in_force().calibrates_exactly
         self._statistics = list(statistics_of(copy(True)))
         self._idle: defaultdict[tuple[bool, torch.memory_format], list[Replica]] = defaultdict(list)
 
@@ -156,7 +158,12 @@ class Passes(NativePasses):
         """Return the buffers with the statistics of the samples x."""
 
         def compute(replica: Replica, stream: OwnStream) -> dict[str, np.ndarray]:
-            with blaming_batch(len(x), True), torch.no_grad(), Calibrating(), stream:
+            with (
+                blaming_batch(len(x), True),
+                torch.no_grad(),
+                Calibrating(is_exact=self._is_exact),
+                stream,
+            ):
                 replica.forward(x)
             return {name: as_array(one, name) for name, one in statistics_of(replica.module).items()}
 

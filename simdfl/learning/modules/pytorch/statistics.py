@@ -20,11 +20,13 @@ class Calibrating(TorchFunctionMode):
     """Lets one pass replace the running statistics by those of its batch.
 
     With `follows_torch`, they are what torch's moving average approaches: a layer that is called several times
-    gets the mean over its calls, and one with a momentum of 0 keeps what it has.
+    gets the mean over its calls, and one with a momentum of 0 keeps what it has. If it `is_exact`, their error
+    does not grow with the number of values.
     """
 
-    def __init__(self, follows_torch: bool = True) -> None:
+    def __init__(self, follows_torch: bool = True, is_exact: bool = False) -> None:
         super().__init__()
+        self._is_exact = is_exact
         self._follows_torch = follows_torch
         self._calls: Counter[int] = Counter()
 
@@ -34,7 +36,15 @@ class Calibrating(TorchFunctionMode):
             options = options | {"momentum": self._momentum(arguments[1], options["momentum"])}
         elif function is torch.batch_norm and len(arguments) > 6 and arguments[5]:
             arguments = (*arguments[:6], self._momentum(arguments[3], arguments[6]), *arguments[7:])
-        return function(*arguments, **options)
+        else:
+            return function(*arguments, **options)
+        x, *others = arguments
+        if not self._is_exact or (x.is_contiguous() and x.shape[2:].numel() > 1):
+            return function(*arguments, **options)
+        # Where the channels are last in memory, torch adds a channel's values one by one in float32.
+        by_channel = x.transpose(0, 1).contiguous()
+        normalised = function(by_channel.view(1, len(by_channel), -1), *others, **options)
+        return torch.empty_like(x).copy_(normalised.view_as(by_channel).transpose(0, 1))
 
     def _momentum(self, running_mean: torch.Tensor | None, given: float) -> float:
         if not self._follows_torch:

@@ -18,7 +18,6 @@ from simdfl.learning.models import make_model
 from simdfl.learning.modules.pytorch import adapter
 from simdfl.learning.modules.pytorch.building import INEXACT, build
 from simdfl.learning.portable.streams import PortableGenerator
-from simdfl.notices import collecting
 from simdfl.plugins.references import Reference
 from simdfl.rng import Rng
 from spec import operations as twin
@@ -201,17 +200,6 @@ def test_a_classifier_of_sequences_gets_integers_and_refuses_what_torch_would():
         model.check_data(Dataset("", tokens, y, tokens + 1, y, 2))
     with pytest.raises(UserError, match="takes only integers"):
         model.check_data(Dataset("", tokens / 19, y, tokens, y, 2))
-
-
-def test_a_final_softmax_is_pointed_out():
-    y = np.zeros(6, np.int32)
-    for model, codes in (
-        (make_model(nn.Sequential(nn.Linear(3, 2), nn.Softmax(1)), {}, (3,), 2), ["softmax_twice"]),
-        (cnn(), []),
-    ):
-        with collecting() as notices:
-            model.check_data(Dataset("", X, y, X, y, 2))
-        assert [notice.code for notice in notices] == codes
 
 
 def test_images_that_were_read_for_a_jax_model_are_refused():

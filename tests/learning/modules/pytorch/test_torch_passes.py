@@ -393,7 +393,6 @@ def test_the_notices_about_a_module_need_no_export():
     assert [one.code for one in notices] == [
         "frozen_statistics_replaced",
         "random_in_evaluation",
-        "softmax_twice",
     ]
 
 

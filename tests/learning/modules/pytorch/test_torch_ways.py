@@ -257,7 +257,7 @@ def test_targets_that_are_images_or_sequences_give_torchs_weights(name, way):
     [
         (nn.Conv2d(2, 2, 1), np.moveaxis(PIXELS, 1, -1), "squared_error", "order of axes"),
         (nn.Conv2d(2, 3, 1), MASKS, "cross_entropy", r"logits of shape \(4, 4, 5\)"),
-        (nn.Conv2d(2, 4, 1), MASKS - 100 * (MASKS == 0), "cross_entropy", "the label -100"),
+        (nn.Conv2d(2, 4, 1), MASKS - (MASKS == 0), "cross_entropy", "the label -1"),
         ("mlp", MASKS, "cross_entropy", "several values for a sample"),
     ],
 )

@@ -1,0 +1,195 @@
+"""A module's outputs, labels and statistics mean what they do in torch, however the module is wrapped."""
+
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+import torch
+from torch import nn
+from torch.nn import functional as F
+
+from simdfl.errors import UserError
+from simdfl.learning.engine import kernels, native
+from simdfl.learning.engine.calibration import for_inference
+from simdfl.learning.engine.evaluation import accuracy_and_loss, in_pieces
+from simdfl.learning.task import load_task
+from simdfl.notices import collecting
+from simdfl.releases.revisions import PROGRESS, following
+from simdfl.rng import Rng
+from simdfl.scenario.from_python import load_given
+from simdfl.simulation.build import build
+
+RNG = np.random.default_rng(0)
+X, Y = RNG.random((40, 4), np.float32), np.arange(40) % 2
+
+
+def scenario_of(model, dataset, **learning):
+    learning |= {"model": model, "dataset": dataset}
+    given = {"protocol.name": "parameter_server", "peers.count": 2, "learning": learning}
+    return load_given(given, {}, None, ()).scenario
+
+
+def task(model, dataset, **learning):
+    with collecting():
+        data, _, made = load_task(scenario_of(model, dataset, **learning).learning, 2, Rng(0))
+    return data, made, made.init(np.random.default_rng(0))
+
+
+class Then(nn.Module):
+    def __init__(self, function, width=2):
+        super().__init__()
+        self.layer, self.function = nn.Linear(4, width), function
+
+    def forward(self, x):
+        return self.function(self.layer(x))
+
+
+def own_loss(outputs, targets):
+    return (outputs - targets) ** 2 @ np.ones(1, np.float32)
+
+
+@pytest.mark.parametrize(
+    ("function", "width", "loss", "code"),
+    [
+        (lambda h: h.softmax(1), 2, nn.CrossEntropyLoss(label_smoothing=0.1), "softmax_twice"),
+        (lambda h: h.log_softmax(1).exp().clone(), 2, "cross_entropy", "softmax_twice"),
+        (torch.sigmoid, 2, "cross_entropy", "outputs_are_probabilities"),
+        (lambda h: h.sigmoid()[:, 0], 1, "multi_label", "outputs_are_probabilities"),
+        (torch.sigmoid, 1, {"name": own_loss, "task": "multi_label"}, "outputs_are_probabilities"),
+        (torch.sigmoid, 1, "squared_error", None),
+        (lambda h: h.log_softmax(1), 2, "cross_entropy", None),
+        (lambda h: 0.5 + h / 10, 1, "multi_label", None),  # logits that begin from 0 to 1
+    ],
+)
+def test_probabilities_are_noticed_by_their_values(function, width, loss, code):
+    torch.manual_seed(0)
+    world = build(scenario_of(Then(function, width), (X, Y), loss=loss, passes="torch"))
+    codes = {one.code for one in world.notices} & {"softmax_twice", "outputs_are_probabilities"}
+    assert codes == {code} - {None}
+
+
+@pytest.mark.parametrize("options", [{}, {"weight": torch.tensor([1.0, 2, 5]), "label_smoothing": 0.2}])
+def test_ignored_positions_count_as_in_torch(options):
+    torch.manual_seed(0)
+    x, y = RNG.random((12, 5, 4), np.float32), RNG.integers(3, size=(12, 5))
+    y[:6, 1:] = -100
+    module, loss = nn.Linear(4, 3), nn.CrossEntropyLoss(**options)
+    data, model, params = task(module, (x, y, x, y), loss=loss, passes="torch")
+    outputs = module(torch.tensor(x))
+    wanted = loss(outputs.transpose(1, 2), torch.tensor(y))
+    wanted.backward()
+    got, gradient = native.gradient(model, params, x, data.y_train, np.zeros(2, np.uint32))
+    assert got == pytest.approx(wanted.item(), rel=1e-5)
+    assert gradient == pytest.approx(torch.cat([one.grad.flatten() for one in module.parameters()]), abs=1e-6)
+    right = outputs.argmax(2).numpy() == y
+    accuracy, mean = accuracy_and_loss(model, params, in_pieces(x, data.y_test, 6))
+    assert accuracy == pytest.approx(right[y >= 0].mean())
+    assert options or mean == pytest.approx(wanted.item(), rel=1e-5)
+    assert np.asarray(kernels.hits(model, params, x, data.y_test)) == pytest.approx(
+        right.sum(1) / (y >= 0).sum(1)
+    )
+
+
+class Normed(nn.Module):
+    def __init__(self, by_pixel):
+        super().__init__()
+        self.conv, self.by_pixel = nn.Conv2d(1, 2, 1), by_pixel
+        self.norm = nn.BatchNorm1d(2) if by_pixel else nn.BatchNorm2d(2)
+        self.second = nn.BatchNorm1d(2)
+
+    def features(self, x):
+        return self.conv(F.interpolate(x, 128))
+
+    def forward(self, x):
+        h = self.features(x)
+        if self.by_pixel:
+            return self.second(self.norm(h.permute(0, 2, 3, 1).reshape(-1, 2)).view(len(x), -1, 2)[:, 0])
+        return self.second(self.norm(h)[:, :, 0, 0])
+
+
+@pytest.mark.parametrize("by_pixel", [False, True])
+def test_batch_norms_statistics_are_exact_for_many_values(by_pixel):
+    torch.manual_seed(0)
+    x, y = (RNG.random((256, 8, 8, 1)) > 0.7).astype(np.float32), np.arange(256) % 2
+    module = Normed(by_pixel)
+    with torch.no_grad():
+        features = module.features(torch.tensor(x).permute(0, 3, 1, 2)).double()
+    variance, mean = torch.var_mean(features, (0, 2, 3))
+    behind = ((features[:, :, 0, 0] - mean) / (variance + 1e-5).sqrt()).var(0)
+
+    def errors():
+        data, model, params = task(module, (x, y, x[:4], y[:4]), passes="torch")
+        got = for_inference(model, params, data).tensors(params)
+        pairs = (("norm.running_var", variance), ("norm.running_mean", mean), ("second.running_var", behind))
+        return [abs(got[name] / wanted.numpy() - 1).max() for name, wanted in pairs]
+
+    assert max(errors()) < 1e-4
+    with following(PROGRESS):
+        assert max(errors()) > 1e-3
+
+
+def cnn():
+    torch.manual_seed(0)
+    return nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), Then(torch.tanh, 2))
+
+
+IMAGES = (torch.rand(40, 1, 3, 4), torch.tensor(Y))
+
+
+def compiled(how):
+    module = cnn()
+    if how == "whole":
+        return torch.compile(module, backend="aot_eager")
+    if how == "part":
+        module[0] = torch.compile(module[0])
+    elif how == "in place":
+        module.compile()
+    else:
+        module[2].function = torch.compile(lambda h: h.tanh())
+    return module
+
+
+@pytest.mark.parametrize(
+    ("how", "passes"),
+    [("whole", "torch"), ("whole", "jax"), ("part", "torch"), ("in place", "torch"), ("f", "torch")],
+)
+@pytest.mark.filterwarnings("ignore:.*jit")
+def test_a_compiled_module_computes_what_the_plain_one_does(how, passes):
+    data, model, params = task(lambda: compiled(how), IMAGES, passes=passes)
+    x = torch.tensor(data.x_test).permute(0, 3, 1, 2)
+    plain = cnn()
+    nn.utils.vector_to_parameters(torch.tensor(params), plain.parameters())
+    assert list(model.tensors(params)) == list(compiled(how).state_dict())
+    assert np.asarray(kernels.predict(model, params, data.x_test)) == pytest.approx(plain(x).detach(), abs=1e-6)
+    gradient = (
+        native.gradient(model, params, data.x_test, data.y_test, np.zeros(2, np.uint32))[1]
+        if model.is_native
+        else None
+    )
+    F.cross_entropy(plain(x), torch.tensor(data.y_test).long()).backward()
+    wanted = torch.cat([one.grad.flatten() for one in plain.parameters()])
+    assert gradient is None or gradient == pytest.approx(wanted, abs=1e-6)
+    assert torch._dynamo.eval_frame._stance.stance == "default"
+
+
+@pytest.mark.filterwarnings("ignore:.*jit")
+@pytest.mark.parametrize("wrap", [lambda make: make(), lambda make: make])
+def test_torchscript_is_refused_by_name(wrap):
+    with pytest.raises(UserError, match=r"before torch\.jit"):
+        task(wrap(lambda: torch.jit.script(nn.Linear(4, 2))), (X, Y))
+
+
+class Builder:
+    def __call__(self):
+        return cnn()
+
+
+NETS = SimpleNamespace(build=cnn)
+
+
+@pytest.mark.parametrize(
+    "function", [lambda: NETS.build(), lambda input_shape, n_classes: NETS.build(), Builder()]
+)
+def test_any_function_that_returns_a_module_gets_images_as_the_module_does(function):
+    wanted = task(cnn(), IMAGES)[0]
+    assert task(function, IMAGES)[0].merkle_root() == wanted.merkle_root()

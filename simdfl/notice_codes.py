@@ -82,14 +82,19 @@ _TRAINING = {
     "exploded_under_attack": "The test loss grew to over ten times its start, in a run with adversaries.",
     "export_differs": "With its final weights, a torch module computes something else in JAX than in torch.",
     "frozen_statistics_replaced": "A torch module is in evaluation mode as a whole, so all its layers train.",
+    "last_batch": "`drop_last` holds for all peers or none, and never drops a peer's only batch.",
+    "moments_kept": "Clients keep the moments of a torch optimiser, which a script may build anew in each round.",
     "nothing_learned": "Without any attack, the model ended no better than it began, or than guessing.",
     "optimiser_flattened": "Your optimiser fails on the model's tree, so it gets one flat vector.",
     "optimiser_without_model": "An optimiser was given no model, and takes the whole vector for one layer.",
     "outputs_are_probabilities": "The model's outputs stay from 0 to 1, and are taken for logits.",
     "random_in_evaluation": "A torch module draws random numbers in evaluation too.",
+    "schedule_ends_early": "The first half of the run has over 97 % of the sum of a schedule's rates.",
+    "scheduler_missing": "A torch optimiser has a scheduler, and the scenario has no schedule.",
     "softmax_twice": "The model ends in a softmax, and the loss applies another.",
     "trained_in_evaluation_mode": "A part of a torch module is trained, but stays in evaluation mode.",
     "untied_embedding": "A pretrained base declares its head tied to its embedding, but the two differ.",
+    "unusable_rate": "A rate is too high for an adaptive optimiser, or an outer one shrinks each round's update.",
 }
 
 _MACHINE = {

@@ -32,6 +32,8 @@ TIMED_OUT = "timed_out"
 """The code of a node's waits that ended at their timeout."""
 CONSTANT_INPUTS, TEST_IN_TRAINING = DATA_GUARDS = "constant_inputs", "test_in_training"
 """The codes of notices that follow from the values of samples, and so are not given for private data."""
+RECIPE_CHECKS = "default_outer_rate", "last_batch", "schedule_ends_early", "unusable_rate"
+"""The codes of notices about the recipe that a run has once it is assembled."""
 CODES = "notice_codes"
 """The entry under which results keep what :func:`pack_codes` returns, beside the sentences."""
 

@@ -221,7 +221,13 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
         is_tolerant, kind = settings.protocol.arithmetic.name == "tolerant", section.optimiser
         rate = learning_rate(settings)
         optimiser = make_optimiser(
-            kind.name, kind.params, rate, is_portable=is_tolerant, is_interpreted=model.is_portable, model=model
+            kind.name,
+            kind.params,
+            rate,
+            is_portable=is_tolerant,
+            is_interpreted=model.is_portable,
+            model=model,
+            decay_groups=kind.decay_groups,
         )
         local_steps = make_local_steps(
             section.local_steps,

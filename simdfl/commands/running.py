@@ -22,7 +22,7 @@ from simdfl.commands.common import (
     print_file,
 )
 from simdfl.errors import UserError
-from simdfl.notices import DATA_GUARDS, as_notice, notify
+from simdfl.notices import DATA_GUARDS, RECIPE_CHECKS, as_notice, notify
 from simdfl.plugins.own_code import look_in_working_folder
 from simdfl.support.interrupts import held
 
@@ -78,22 +78,25 @@ def add_run(commands: Any) -> None:
 
 
 def _data_printer(world: World) -> Callable[[], None]:
-    """Return what prints the table of a run's data and its guards' notices; it does not hold the data."""
+    """Return what prints the tables of a run's data and recipe, and their notices; it does not hold the data."""
     from rich.console import Console
 
     from simdfl.results.text.data_sheet import overview_sheet
+    from simdfl.results.text.recipe_sheet import recipe_sheet
     from simdfl.results.text.summary import print_sheet
     from simdfl.scenario.private_data import has_private_run
-    from simdfl.simulation.analysis.data_overview import data_overview
+    from simdfl.simulation.analysis.data_overview import overview_of
 
     is_private = has_private_run(world.scenario)
-    overview = data_overview(world.training.engine.dataset, is_private)
-    sheet = overview_sheet(overview.figures)
-    guards = [notice for notice in map(as_notice, world.notices) if notice.code in DATA_GUARDS]
+    figures = overview_of(world, is_private).figures
+    sheets = overview_sheet(figures), recipe_sheet(figures)
+    codes = RECIPE_CHECKS if is_private else (*DATA_GUARDS, *RECIPE_CHECKS)
+    said = [notice for notice in map(as_notice, world.notices) if notice.code in codes]
 
     def print_data() -> None:
-        print_sheet(Console(stderr=True), sheet)  # apart from the scenario's YAML
-        for notice in [] if is_private else guards:
+        for sheet in filter(None, sheets):
+            print_sheet(Console(stderr=True), sheet)  # apart from the scenario's YAML
+        for notice in said:
             notify(notice)
 
     return print_data

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from simdfl.errors import UserError
 from simdfl.inputs.global_draws import Place, seeded
 from simdfl.inputs.hugging_face import read_stream, read_table, stores_tensors, yields_pil_images
-from simdfl.inputs.split_names import ROLES
+from simdfl.inputs.split_names import ROLES, TRAIN, words_of
 from simdfl.inputs.torch_samples import TOOLS, is_map_style, is_stream, read_dataset, read_loader
 from simdfl.inputs.yielded import READING, WHERE, Reading, is_of, is_tensor
 from simdfl.notices import notify
@@ -30,6 +30,7 @@ class Batches(tuple[Any, Any]):
     """The samples and labels of a ``DataLoader``."""
 
     reading = OF_TORCH
+    drops_last = False
 
 
 class Samples:
@@ -79,6 +80,19 @@ def note_loaders(data: Any) -> None:
             )
         for notice in reading_of(part).notices:
             notify(notice)
+
+
+def drop_last_of(data: Any) -> frozenset[bool]:
+    """Return the values of ``drop_last`` that the training loaders among some data have."""
+    if isinstance(data, Batches):
+        return frozenset({data.drops_last})
+    if not any(isinstance(part, Batches) for part in _parts_of(data)):
+        return frozenset()
+    if isinstance(data, Mapping):
+        data = [part for key, part in data.items() if {*map(ROLES.get, words_of(str(key)))} <= {TRAIN, None}]
+    elif isinstance(data, tuple) and len(data) in SPLITS:
+        data = data[:1]
+    return frozenset().union(*map(drop_last_of, data))
 
 
 def holds_tensors(data: Any) -> bool:
@@ -137,7 +151,10 @@ class _Search:
             return self._read_parts(data, place)
         if is_of(data, TOOLS, "DataLoader"):
             pair, reading = read_loader(data, place)
-            return _with_reading(Batches(pair), reading)
+            batches = Batches(pair)
+            if getattr(data.batch_sampler, "drop_last", False):  # else it stays out of the scenario's digest
+                batches.drops_last = True
+            return _with_reading(batches, reading)
         if is_of(data, "datasets", "IterableDataset"):
             return read_stream(data, place)
         if is_of(data, "datasets", "Dataset"):

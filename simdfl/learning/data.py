@@ -77,6 +77,8 @@ class Dataset:
         If the classes have other numbers than in their source, or that lists further ones.
     feature_names : tuple of str
         The columns of a table that make up a sample, in their order.
+    drop_last : frozenset of bool
+        The values of that option among the training loaders from which the samples came.
     """
 
     name: str
@@ -96,6 +98,7 @@ class Dataset:
     target_shape: tuple[int, ...] = field(default=(), kw_only=True)
     numbering: Numbering | None = field(default=None, kw_only=True)
     feature_names: tuple[str, ...] = field(default=(), kw_only=True)
+    drop_last: frozenset[bool] = field(default=frozenset(), kw_only=True)
 
     def __post_init__(self) -> None:
         for array in (self.x_train, self.y_train, self.x_test, self.y_test):

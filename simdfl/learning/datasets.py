@@ -12,7 +12,14 @@ import numpy as np
 
 from simdfl.errors import UserError, reading_data
 from simdfl.inputs.global_draws import Place, seeded
-from simdfl.inputs.loaded_samples import Samples, holds_pil_images, holds_tensors, note_loaders, read_for_run
+from simdfl.inputs.loaded_samples import (
+    Samples,
+    drop_last_of,
+    holds_pil_images,
+    holds_tensors,
+    note_loaders,
+    read_for_run,
+)
 from simdfl.inputs.readers import READERS, Reader
 from simdfl.learning.data import Dataset, load_digits, make_synthetic
 from simdfl.learning.loaders.containers import in_usual_form
@@ -127,6 +134,8 @@ def load_dataset(
     note_loaders(data)
     rest = _with_test_read(rest, keeps_tensors)
     dataset = _from_any_form(data, rest, rng, where, classes, user, n_peers, scale_target)
+    if drop_last := drop_last_of(data):
+        dataset = replace(dataset, drop_last=drop_last)
     if not has_form or dataset.is_text:
         return dataset
     if reader and reader.knows_channels and dataset.input_shape[2:] in ((1,), (3,)):

@@ -140,6 +140,8 @@ class Batching:
     count : int
         Batches of a round; with `by_epochs`, its passes over the samples.
     by_epochs : bool
+    drops_last : bool
+        Whether a pass leaves out its short last batch, unless that is its only one.
 
     Examples
     --------
@@ -150,30 +152,38 @@ class Batching:
     size: int | None
     count: int = 1
     by_epochs: bool = False
+    drops_last: bool = False
 
     @property
     def takes_all(self) -> bool:
         """Whether a round passes over all samples of a peer, so that its work grows with their number."""
         return self.by_epochs or self.size is None
 
+    def in_a_pass(self, population: int) -> int:
+        """Return how many of a peer's samples one pass computes with."""
+        if not (self.drops_last and self.by_epochs and self.size) or population < self.size:
+            return population
+        return population - population % self.size
+
     def records(self, population: int) -> int:
         """Return how many samples a round computes with, counting repeats."""
-        return self.count * (population if self.by_epochs else self.size or population)
+        return self.count * (self.in_a_pass(population) if self.by_epochs else self.size or population)
 
     def steps(self, population: int) -> int:
         """Return the number of batches in a round."""
-        return self.count * (-(-population // (self.size or population)) if self.by_epochs else 1)
+        return self.count * (-(-self.in_a_pass(population) // (self.size or population)) if self.by_epochs else 1)
 
     def sizes(self, population: int) -> np.ndarray:
         """Return the size of each batch (steps,)."""
         size = self.size or population
-        once = np.minimum(size, np.arange(population, 0, -size)) if self.by_epochs else [size]
+        once = np.minimum(size, np.arange(self.in_a_pass(population), 0, -size)) if self.by_epochs else [size]
         return np.tile(once, self.count)
 
     def indices(self, seed: bytes, population: int) -> np.ndarray:
         """Return the samples of all batches, one batch after the other."""
         if self.takes_all:
-            return epoch_indices(seed, population, self.count, shuffled=self.size is not None)
+            passes = epoch_indices(seed, population, self.count, shuffled=self.size is not None)
+            return passes.reshape(self.count, -1)[:, : self.in_a_pass(population)].ravel()
         return batch_indices(seed, population, self.records(population))
 
 

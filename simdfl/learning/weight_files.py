@@ -122,7 +122,8 @@ def _flat(where: str, stored: Tensors, model: Model) -> np.ndarray:
         return only
     held = model.tensors(np.zeros(model.n_parameters, np.float32))
     is_numbered = stored.keys() == {f"arr_{place}" for place in range(len(stored))}
-    tensors = _in_order(where, stored, model, held) if is_numbered else _without_prefix(where, stored, model)
+    named = _with_first_names(stored, model)
+    tensors = _in_order(where, stored, model, held) if is_numbered else _without_prefix(where, named, model)
     for name, shape in zip(model.piece_names, model.shapes, strict=True):
         if name not in tensors:
             other = min(tensors.keys() - held.keys() or tensors)
@@ -145,6 +146,21 @@ def _flat(where: str, stored: Tensors, model: Model) -> np.ndarray:
                 "the function that builds the module"
             )
     return np.concatenate([tensors[name].astype(np.float32).ravel() for name in model.piece_names])
+
+
+def _with_first_names(stored: Tensors, model: Model) -> Tensors:
+    """Return a torch module's tied tensors under their first names too; safetensors keeps any one of them."""
+    if not isinstance(model, ModuleModel) or model.library is None:
+        return stored
+    firsts = model.adapter.stored(model.parameter_tree(model.piece_names), model.buffers)
+    tied = {name: first for name, first in firsts.items() if isinstance(first, str) and first != name}
+    renamed = {
+        key.removesuffix(name) + first: tensor
+        for name, first in tied.items()
+        for key, tensor in stored.items()
+        if key not in firsts.keys() - {name} and f".{key}".endswith(f".{name}")
+    }
+    return renamed | dict(stored)
 
 
 def _in_order(where: str, stored: Tensors, model: Model, held: Tensors) -> Tensors:

@@ -113,8 +113,8 @@ def first_rate(optimiser: Any) -> float:
     return float(group.get("initial_lr", group["lr"]))
 
 
-def optimiser_settings(where: str, optimiser: Any) -> Settings:
-    """Return ``name``, ``learning_rate`` and all ``params`` of the optimiser that makes the same steps.
+def optimiser_settings(where: str, optimiser: Any, model: Any = None) -> Settings:
+    """Return the section of the optimiser that makes the same steps; a `model` names the tensors of its groups.
 
     Raises
     ------
@@ -131,7 +131,8 @@ def optimiser_settings(where: str, optimiser: Any) -> Settings:
         )
     options = _shared_options(where, optimiser)
     del options["lr"]
-    params = {"weight_decay": float(options.pop("weight_decay"))}
+    decay = max(options.pop("weight_decay"))
+    params = {"weight_decay": decay}
     if kind == "SGD":
         name = "sgd"
         params |= {"momentum": float(options.pop("momentum")), "nesterov": bool(options.pop("nesterov"))}
@@ -145,21 +146,45 @@ def optimiser_settings(where: str, optimiser: Any) -> Settings:
                 f"{where}: {kind} has {option}={value!r}, which {name} lacks; leave it out, or give an optax "
                 "transformation"
             )
-    return {"name": name, "learning_rate": first_rate(optimiser), "params": params}
+    groups = _decay_groups(where, optimiser, model, decay)
+    return {"name": name, "learning_rate": first_rate(optimiser), "params": params, "decay_groups": groups}
+
+
+def _decay_groups(where: str, optimiser: Any, model: Any, largest: float) -> list[Settings]:
+    """Return the tensors with less than the `largest` decay: by name if `model` has them, and else by shape."""
+    is_module = isinstance(model, sys.modules["torch"].nn.Module)
+    names = (
+        {id(one): name.replace("_orig_mod.", "") for name, one in model.named_parameters()} if is_module else {}
+    )
+    decays: dict[str, float] = {}
+    for group in optimiser.param_groups:
+        decay = float(group["weight_decay"])
+        for one in (one for one in group["params"] if one.requires_grad):
+            tensor = names.get(id(one), str(tuple(one.shape)))
+            if decays.setdefault(tensor, decay) != decay:
+                raise UserError(
+                    f"{where}: the parameter groups differ in weight_decay for tensors of shape {tensor}; give "
+                    "the module that has these parameters as learning.model"
+                )
+    return [
+        {"tensors": [tensor for tensor in decays if decays[tensor] == decay], "factor": decay / largest}
+        for decay in sorted(set(decays.values()) - {largest})
+    ]
 
 
 def _shared_options(where: str, optimiser: Any) -> Settings:
-    """Return the options of an optimiser's parameter groups, and refuse groups that differ."""
+    """Return the options of an optimiser's groups, with a list of their decays; refuse other differences."""
+    decays = {"weight_decay": [float(group.get("weight_decay", 0)) for group in optimiser.param_groups]}
     first, *others = (
-        {key: as_lists(value) for key, value in group.items() if key not in BOOKKEEPING}
+        {key: as_lists(value) for key, value in group.items() if key not in BOOKKEEPING} | decays
         for group in optimiser.param_groups
     )
     for other in others:
         for option in sorted(first.keys() | other.keys()):
             if first.get(option) != other.get(option):
                 raise UserError(
-                    f"{where}: the parameter groups differ in {option}, and all weights are trained alike; use "
-                    "one group, or an optax transformation with masks"
+                    f"{where}: the parameter groups differ in {option}, and only their weight_decay may; use "
+                    "one value, or an optax transformation with masks"
                 )
     return first
 

@@ -457,6 +457,13 @@ CORRECTIONS: tuple[Correction, ...] = (
             scenario.topology.name in ("from_file", "graph_sequence") or ":" in scenario.topology.name
         ),
     ),
+    Correction(
+        AS_IN_SCRIPTS,
+        "local epochs leave out the short last batch if a DataLoader does",
+        lambda scenario: (
+            bool(getattr(scenario.learning.local_steps, "epochs", None)) and ":" in scenario.learning.dataset.name
+        ),
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

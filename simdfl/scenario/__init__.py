@@ -6,6 +6,7 @@
 * ``load``, ``from_python``: the entry points for files and for dicts; ``parsing`` has their stages
 * ``repairs``, ``review``: all conflicts of a refused scenario, and the edits that resolve them
 * ``undercuts``, ``advice``: changes that will not do what they seem to say, and corrected ones that were tried
+* ``rates``: whether each optimiser can use its learning rate
 * ``sweeps``: sweep files, and the plan of their runs
 * ``inert_keys``: finds stated keys that have no effect, by their marks
 * ``digest``, ``manifest_settings``, ``contract_terms``: what of the settings is hashed, published, and given to

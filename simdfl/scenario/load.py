@@ -24,7 +24,7 @@ from simdfl.scenario.parsing.normalise import tidy_or_refuse
 from simdfl.scenario.parsing.old_keys import translate
 from simdfl.scenario.parsing.overrides import apply, baseline_tree, option, parse_override
 from simdfl.scenario.parsing.peer_count import with_own_peers
-from simdfl.scenario.parsing.recipes import write_out_recipe
+from simdfl.scenario.parsing.recipes import check_optimiser_objects, write_out_recipe
 from simdfl.scenario.parsing.regression_rate import with_regression_rate
 from simdfl.scenario.parsing.validators_fallback import (
     VALIDATORS,
@@ -215,6 +215,7 @@ def _validate(tree: Tree, notices: list[Notice]) -> Scenario:
     tidy_or_refuse(tree)
     find_files(tree)
     seal_samples(tree.value)
+    notices += check_optimiser_objects(tree)
     plain = written_out(tree, notices)
     notices += write_out_recipe(plain)
     try:

@@ -22,6 +22,7 @@ from simdfl.scenario.parsing.conflicts import path_of, value_at
 from simdfl.scenario.parsing.idioms import LOCAL_TRAINING, is_number
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.yaml_text import inline
+from simdfl.scenario.rates import LOCAL, OUTER, unusable_rates
 from simdfl.scenario.schema import Scenario
 from simdfl.support.formatting import listed
 
@@ -40,11 +41,6 @@ OVERRIDDEN_BY = {
     ),
 }
 """Keys from which other values follow, with the keys that take the place of those values if they are stated."""
-OUTER, LOCAL = "learning.optimiser", "learning.local_steps.optimiser"
-ADAM_RATE = 0.001
-"""The default of Adam in torch and in its paper."""
-SGD_RATE = 0.05
-"""A learning rate from here on was chosen for SGD."""
 FEWEST_WEI = 1000
 """A smaller stake or reward was typically meant in ETH."""
 
@@ -72,7 +68,11 @@ class Undercut:
     @property
     def notice(self) -> Notice:
         """The sentence as a run keeps it."""
-        return Notice(self.sentence, "pinned_value", self.key)
+        return (
+            self.sentence
+            if isinstance(self.sentence, Notice)
+            else Notice(self.sentence, "pinned_value", self.key)
+        )
 
 
 @dataclass(frozen=True)
@@ -224,17 +224,19 @@ def _schedule_cut_off(edited: Edited) -> Iterator[Undercut]:
             yield Undercut(key, sentence, cure, is_pin=True)
 
 
-def _rate_of_sgd(edited: Edited) -> Iterator[Undercut]:
-    rounds = edited.scenario.learning.local_steps
-    key, optimiser = (LOCAL, rounds.optimiser) if rounds else (OUTER, edited.scenario.learning.optimiser)
-    rate_key = f"{key}.learning_rate"
-    is_new_adam = optimiser.name in ("adam", "adamw") and edited.changes(f"{key}.name")
-    if is_new_adam and optimiser.learning_rate >= SGD_RATE and not edited.changes(rate_key):
-        sentence = (
-            f"{rate_key} stays {optimiser.learning_rate:g} under the new {optimiser.name}, whose usual rate is "
-            f"{ADAM_RATE:g}."
-        )
-        yield Undercut(rate_key, sentence, {rate_key: ADAM_RATE}, is_pin=edited.pins(rate_key))
+def _unusable_rates(edited: Edited) -> Iterator[Undercut]:
+    """Yield where a changed optimiser, or new local steps, meet a rate that was chosen for another use."""
+    has_new_rounds = edited.tree.is_change(("learning", "local_steps"))
+    for notice, cure in unusable_rates(edited.scenario):
+        has_new_use = has_new_rounds or edited.changes(notice.key.replace("learning_rate", "name"))
+        if not has_new_use or edited.changes(notice.key):
+            continue
+        given = edited.written(LOCAL) or {}
+        if OUTER in cure and "name" not in given:  # the peers go on training as the scenario did
+            trainer = edited.written(OUTER) or LOCAL_TRAINING["learning.local_steps"]["optimiser"]
+            outer = edited.scenario.learning.optimiser
+            cure = {LOCAL: {"name": outer.name, "learning_rate": outer.learning_rate} | trainer | given, **cure}
+        yield Undercut(notice.key, notice, cure, is_pin=edited.pins(notice.key))
 
 
 def _outer_for_local(edited: Edited) -> Iterator[Undercut]:
@@ -251,23 +253,6 @@ def _outer_for_local(edited: Edited) -> Iterator[Undercut]:
         f"({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g})."
     )
     yield Undercut(LOCAL, sentence, cure | {OUTER: LOCAL_TRAINING[OUTER]})
-
-
-def _shrunk_rounds(edited: Edited) -> Iterator[Undercut]:
-    """Yield where new local steps make an optimiser that was meant for gradients the outer one."""
-    rounds, outer = edited.scenario.learning.local_steps, edited.scenario.learning.optimiser
-    if rounds is None or not edited.tree.is_change(("learning", "local_steps")):
-        return
-    given = edited.written(LOCAL) or {}
-    if outer.learning_rate == 1 or outer.name.startswith("fed") or (given and edited.changes(OUTER)):
-        return
-    stated = edited.written(OUTER) or LOCAL_TRAINING["learning.local_steps"]["optimiser"]
-    inherited = {} if "name" in given else {"name": outer.name, "learning_rate": outer.learning_rate} | stated
-    sentence = (
-        f"The new local steps take {rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}, and "
-        f"{OUTER} then shrinks each round's update by its rate of {outer.learning_rate:g}, unlike FedAvg."
-    )
-    yield Undercut(OUTER, sentence, {LOCAL: inherited | given, OUTER: LOCAL_TRAINING[OUTER]})
 
 
 def _one_direction(edited: Edited) -> Iterator[Undercut]:
@@ -343,8 +328,7 @@ CHECKS: tuple[Check, ...] = (
     _after_the_end,
     _schedule_cut_off,
     _outer_for_local,
-    _shrunk_rounds,
-    _rate_of_sgd,
+    _unusable_rates,
     _one_direction,
     _jitter_as_time,
 )

@@ -45,6 +45,7 @@ from simdfl.scenario.applicability import replay_steps, replays_moments
 from simdfl.scenario.inert_keys import is_routed
 from simdfl.scenario.manifest_settings import learning_rate
 from simdfl.simulation.analysis.evaluation_feed import EvaluationFeed
+from simdfl.simulation.analysis.recipe import early_ends, last_batches, with_loaders_drop_last
 from simdfl.simulation.analysis.tables import collect_result
 from simdfl.simulation.assembly.byzantine_relays import let_relays_meddle
 from simdfl.simulation.assembly.deadlines import device, longest_delay_s, set_deadlines
@@ -146,8 +147,10 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     has_links = needs_overlay(scenario)
     overlay = draw_overlay(scenario, byzantine, rng) if has_links else nx.empty_graph(n)
     names = name_peers(scenario, overlay, training.engine.dataset)
-    if (placed := with_users_at_their_peers(scenario, training.engine.dataset, names)) is not scenario:
+    placed = with_users_at_their_peers(scenario, training.engine.dataset, names)
+    if (placed := with_loaders_drop_last(placed, training.engine.dataset)) is not scenario:
         scenario, (training, _) = placed, _make_training(placed, byzantine, rng)
+    notices += [*early_ends(scenario), *last_batches(scenario, training.engine)]
     training.initial_spread = scenario.learning.initial_spread
     devices = with_node_bandwidths(read_devices_of(scenario, names), overlay, scenario.network)
     profiles = device_profiles(scenario, devices)
@@ -283,7 +286,14 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
     kind, rate = section.optimiser, learning_rate(scenario)
     devices_differ = scenario.protocol.arithmetic.name == "tolerant" and not own_states
     optimiser = make_optimiser(
-        kind.name, kind.params, rate, "learning.optimiser", devices_differ, model.is_portable, model=model
+        kind.name,
+        kind.params,
+        rate,
+        "learning.optimiser",
+        devices_differ,
+        model.is_portable,
+        model=model,
+        decay_groups=kind.decay_groups,
     )
     params = first_weights(section, model, learning_rng(scenario))
     check_steps(optimiser, len(params), "learning.optimiser")

@@ -12,6 +12,7 @@ from simdfl.plugins.step_functions import about_ignored_rate, ignores_rate
 from simdfl.scenario import Scenario
 from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S
 from simdfl.scenario.inert_keys import inert_keys, inert_notices
+from simdfl.scenario.rates import optimisers_of, unusable_rates
 from simdfl.simulation.effects import idle_behaviours, too_late
 from simdfl.simulation.recording.result import RunResult
 
@@ -24,7 +25,7 @@ def foreseen(scenario: Scenario) -> list[Notice]:
         too_late,
         _after_end,
         _idle_splits,
-        _unstated_outer_rate,
+        lambda scenario: (notice for notice, _ in unusable_rates(scenario)),
         _unstated_local_optimiser,
         _rate_beside_own_rates,
         _unportable_rule,
@@ -32,32 +33,15 @@ def foreseen(scenario: Scenario) -> list[Notice]:
     return [notice for check in checks for notice in check(scenario)]
 
 
-def _unstated_outer_rate(scenario: Scenario) -> Iterator[Notice]:
-    outer, rounds = scenario.learning.optimiser, scenario.learning.local_steps
-    if rounds is not None and "learning_rate" not in outer.model_fields_set:
-        is_stated = "optimiser" in rounds.model_fields_set
-        local = "" if is_stated else " and learning.local_steps.optimiser: {name: sgd, learning_rate: 0.1}"
-        update = "any update given to descend" if is_own(scenario.protocol.name) else "each round's update"
-        yield Notice(
-            f"With local steps ({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}), "
-            f"learning.optimiser is the outer optimiser, and its default rate of {outer.learning_rate:g} shrinks "
-            f"{update}; FedAvg is learning.optimiser: {{name: sgd, learning_rate: 1}}{local}.",
-            "default_outer_rate",
-            "learning.optimiser.learning_rate",
-        )
-
-
 def _rate_beside_own_rates(scenario: Scenario) -> Iterator[Notice]:
     """Yield that a stated learning rate is ignored by a schedule of the user's own."""
-    rounds = scenario.learning.local_steps
-    sections = {"optimiser": scenario.learning.optimiser, "local_steps.optimiser": rounds and rounds.optimiser}
-    for name, section in sections.items():
-        if not section or "learning_rate" not in section.model_fields_set or not is_own(section.schedule.name):
+    for key, section in optimisers_of(scenario).items():
+        if "learning_rate" not in section.model_fields_set or not is_own(section.schedule.name):
             continue
-        where = f"learning.{name}.schedule"
+        where = f"{key}.schedule"
         function: Any = find(f"{where}.name", section.schedule.name, {})
         if ignores_rate(where, function, section.schedule.params, section.learning_rate):
-            yield about_ignored_rate(f"learning.{name}.learning_rate")
+            yield about_ignored_rate(f"{key}.learning_rate")
 
 
 def _unstated_local_optimiser(scenario: Scenario) -> Iterator[Notice]:

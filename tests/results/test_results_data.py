@@ -67,7 +67,8 @@ def test_the_report_has_training_images_with_their_labels_as_text(public):
 @pytest.mark.parametrize("changes", [PRIVATE, {"baselines": {"apart": PRIVATE}}], ids=["run", "idle baseline"])
 def test_private_data_show_only_their_size(changes, tmp_path):
     tables = read_folder(stored(tmp_path / "run", changes))
-    assert tables.data == {"shape": [6, 7, 3], "samples": {"training": 40, "test": 20}}
+    sizes = {key: value for key, value in tables.data.items() if key != "recipe"}
+    assert sizes == {"shape": [6, 7, 3], "samples": {"training": 40, "test": 20}}
     assert not (tmp_path / "run" / "examples.npy").exists()
     assert "test_in_training" not in (tmp_path / "run" / "provenance.json").read_text()
     assert "neither shown nor checked" in " ".join(summary_text(tables).split())
@@ -114,6 +115,6 @@ def test_dark_images_stay_dark_and_large_ones_are_thinned_out_wherever_their_cha
 
 
 def test_a_run_of_a_sweep_computes_no_overview(monkeypatch):
-    monkeypatch.setattr("simdfl.simulation.analysis.tables.data_overview", lambda *_: pytest.fail("computed"))
+    monkeypatch.setattr("simdfl.simulation.analysis.tables.overview_of", lambda *_: pytest.fail("computed"))
     scenario = load("quick", ["protocol.name=all_reduce", "protocol.steps=1"]).scenario
     assert run_one(scenario)["outcome"] == "completed"

@@ -139,6 +139,13 @@ SILENT = {"faults": [{"name": "crash", "count": 1, "start_step": 1}]}
 BULK = {"learning.nominal_parameters": 1_000_000}
 CREATING = {"protocol.name": f"{__name__}:Creating"}
 GRACE = {"contracts.absence": "pause", "contracts.grace_percent": 25}
+
+
+def decay_groups(optimiser, beside):
+    group = {f"{optimiser}.params.decay": 0.1, f"{optimiser}.decay_groups": [{"tensors": ["layers.0.bias"]}]}
+    return below(f"{optimiser}.decay_groups.0", beside | group, tensors=["layers.0.weight"], factor=5.0)
+
+
 TRIALS = {
     "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
@@ -254,7 +261,7 @@ TRIALS = {
     ],
     "contracts.pause_s": [Trial(60), Trial(60, {"contracts.absence": "pause"}, ("verified",))],
     "learning.worker_momentum": Trial(0.9),
-    **below("learning.local_steps", ROUNDS, count=3, proximal=0.5),
+    **below("learning.local_steps", ROUNDS, count=3, proximal=0.5, clip=0.01),
     **below("learning.local_steps.optimiser", ROUNDS, name="sgd", learning_rate=0.01, params={"beta": 0.1}),
     "learning.initial_spread": Trial(0.1),
     "learning.partition.among": [
@@ -263,6 +270,11 @@ TRIALS = {
     ],
     "learning.batch_size": [Trial(5), Trial("full")],
     "learning.local_steps.epochs": Trial(2, {"learning.local_steps": {"epochs": 1}}),
+    "learning.local_steps.drop_last": Trial(
+        True, {"learning.local_steps": {"epochs": 1}, "learning.batch_size": 7}
+    ),
+    **decay_groups("learning.optimiser", {}),
+    **decay_groups("learning.local_steps.optimiser", ROUNDS),
     "learning.local_steps.optimiser.schedule.name": Trial("cosine", ROUNDS),
     "learning.local_steps.optimiser.schedule.params": Trial(
         {"steps": 9}, {"learning.local_steps": {"count": 2, "optimiser": {"schedule": "cosine"}}}

@@ -48,7 +48,7 @@ def test_a_baseline_gets_no_credit_for_an_aggregator_that_never_ran():
 
 @pytest.mark.parametrize("local", [{}, {"optimiser": {"name": "sgd"}}])
 def test_local_steps_say_which_optimiser_they_take_unless_it_is_stated(local):
-    learning = {"local_steps": {"count": 5, **local}, "optimiser": {"name": "momentum", "learning_rate": 0.2}}
+    learning = {"local_steps": {"count": 5, **local}, "optimiser": {"name": "momentum", "learning_rate": 0.7}}
     notices = foreseen(Scenario(name="x", learning=learning))
     assert [("adamw" in notice, notice.code) for notice in notices] == (
         [] if local else [(True, "default_local_optimiser")]

@@ -43,7 +43,7 @@ def fused_lanes(optimiser: Optimiser, model: Model, device: jax.Device) -> int:
     """
     if model.is_portable or optimiser.is_interpreted or is_own(optimiser.name) or has_state(optimiser, model):
         return 0
-    if not loops_well(model, device):
+    if not optimiser.takes_pieces or not loops_well(model, device):
         return 0
     if device.platform != "cpu":
         return model.lanes

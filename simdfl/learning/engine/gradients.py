@@ -138,7 +138,8 @@ class GradientEngine:
         widest: int | None = None,
     ) -> None:
         made, by_epochs = (1, False) if local_steps is None else (local_steps.count, local_steps.by_epochs)
-        self.batching = Batching(None if batch_size == "full" else batch_size, made, by_epochs)
+        drops_last = local_steps is not None and local_steps.drops_last
+        self.batching = Batching(None if batch_size == "full" else batch_size, made, by_epochs, drops_last)
         self._held = [] if partition is None else [len(samples) for samples in partition]
         self.most_samples = max(self._held, default=dataset.n_train)
         self._widest = widest or widest_piece(model)
@@ -222,7 +223,8 @@ class GradientEngine:
         """Return the operations of a peer's update; with None, of the longest one."""
         if peer is None or not self.batching.takes_all:
             return self.sizes.gradient_flops
-        return self.sizes.gradient_flops * self.samples_of(peer) / self.most_samples
+        in_a_pass = self.batching.in_a_pass
+        return self.sizes.gradient_flops * in_a_pass(self.samples_of(peer)) / in_a_pass(self.most_samples)
 
     @cached_property
     def keeps_moments(self) -> bool:

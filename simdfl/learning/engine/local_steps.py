@@ -6,7 +6,7 @@ compressed and attacked like a gradient. :mod:`~simdfl.learning.optimisation.loc
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -19,8 +19,13 @@ from jax import Array
 from simdfl.errors import UserError
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.model import Model
-from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS, adamw, rescaled_adamw, times
-from simdfl.learning.optimisation.optimisers import Optimiser, find_optimiser, make_transformation
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS, adamw, clipping, rescaled_adamw, times
+from simdfl.learning.optimisation.optimisers import (
+    Optimiser,
+    find_optimiser,
+    make_transformation,
+    with_decay_groups,
+)
 from simdfl.learning.optimisation.schedules import Schedule, make_schedule, rate_at
 from simdfl.learning.portable.compiling import Program
 from simdfl.plugins.registry import bind
@@ -60,8 +65,9 @@ class LocalSteps:
 
     With ``keeps_moments``, which under verification needs replays, a round continues from the previous moments.
     It may consist of several segments (``stretches``) of `count` steps, which are requested one by one. With
-    ``by_epochs``, `count` is the number of passes over a peer's samples. ``proximal`` is FedProx's mu. The
-    optimiser has the rate ``learning_rate``, unless a ``schedule`` maps the round's number to one.
+    ``by_epochs``, `count` is the number of passes over a peer's samples, which with ``drops_last`` have no short
+    batch. ``proximal`` is FedProx's mu. The optimiser has the rate ``learning_rate``, unless a ``schedule`` maps
+    the round's number to one.
     """
 
     count: int
@@ -72,6 +78,7 @@ class LocalSteps:
     proximal: float = 0.0
     learning_rate: float = 1.0
     schedule: Schedule | None = None
+    drops_last: bool = False
 
     def rate(self, step: int) -> float:
         """Return the learning rate of all local steps in a round."""
@@ -126,8 +133,11 @@ def make_local_steps(
     if hasattr(chosen, "schedule") and (chosen.schedule.name != "constant" or chosen.schedule.params):
         schedule = make_schedule(chosen.schedule.completed(rate, rounds), f"{where}.schedule")
     optimiser = Optimiser(str(chosen.name), rule, is_interpreted=is_interpreted)
-    mu = getattr(section, "proximal", 0.0)
-    return LocalSteps(count, optimiser, keeps_moments, stretches, bool(epochs), mu, rate, schedule)
+    optimiser = with_decay_groups(optimiser, getattr(chosen, "decay_groups", ()), model, where)
+    if clip := getattr(section, "clip", None):
+        optimiser = replace(optimiser, rule=clipping(optimiser.rule, clip), takes_pieces=False)
+    mu, drops_last = getattr(section, "proximal", 0.0), bool(getattr(section, "drop_last", False))
+    return LocalSteps(count, optimiser, keeps_moments, stretches, bool(epochs), mu, rate, schedule, drops_last)
 
 
 @partial(jax.jit, static_argnames="optimiser", keep_unused=True)  # the weights choose the device

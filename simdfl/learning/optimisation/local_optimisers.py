@@ -2,13 +2,14 @@
 
 A validator must reproduce these steps bit for bit. So the optimisers here consist of single float32 operations in
 a specified order, each rounded separately as in NumPy. Unless a verified job replays their moments, it resets
-them in every round. :func:`rescaled_adamw` compensates for that; its one sum has the device's order.
+them in every round. :func:`rescaled_adamw` compensates for that. Its sum, and that of
+:func:`clipping`, have the device's order.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any, NamedTuple
 
 import jax.numpy as jnp
@@ -66,6 +67,18 @@ def _with_l2(rule: optax.GradientTransformation, decay: float) -> optax.Gradient
         return rule.update(gradient + times(decay, params), state, params)
 
     return optax.GradientTransformation(rule.init, update) if decay else rule
+
+
+@lru_cache(maxsize=64)
+def clipping(rule: optax.GradientTransformation, norm: float) -> optax.GradientTransformation:
+    """Return `rule` along ``g min(1, norm / (sqrt(sum(g g)) + 1e-6))``, as after torch's ``clip_grad_norm_``."""
+
+    def update(gradient: Array, state: Any, params: Array) -> Any:
+        length = jnp.sqrt(jnp.sum(times(gradient, gradient)))
+        share = jnp.minimum(1.0, norm / (length + 1e-6))
+        return rule.update(times(share, gradient), state, params)
+
+    return optax.GradientTransformation(rule.init, update)
 
 
 class Moments(NamedTuple):

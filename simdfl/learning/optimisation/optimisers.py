@@ -6,10 +6,11 @@ the state digest of a run and must serialise to the same bytes everywhere.
 
 from __future__ import annotations
 
+import math
 import struct
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from functools import cache
+from dataclasses import dataclass, replace
+from functools import cache, lru_cache
 from typing import Any
 
 import jax
@@ -18,7 +19,7 @@ import numpy as np
 import optax
 
 from simdfl.crypto.encoding import canonical_float32
-from simdfl.errors import UserError
+from simdfl.errors import UserError, unknown_name
 from simdfl.learning.model import Model
 from simdfl.learning.optimisation.own_optimisers import cannot_step, fitted
 from simdfl.learning.optimisation.schedules import Schedule, make_schedule
@@ -47,12 +48,15 @@ class Optimiser:
         in another way for each kind of processor.
     is_interpreted : bool
         Whether steps are computed in :mod:`~simdfl.learning.portable` arithmetic.
+    takes_pieces : bool
+        False if the rule needs the whole vector, although its name is a shipped one.
     """
 
     name: str
     rule: optax.GradientTransformation
     is_portable: bool = False
     is_interpreted: bool = False
+    takes_pieces: bool = True
 
     def init(self, params: np.ndarray) -> OptState:
         """Return the state before the first step, for parameters (d,)."""
@@ -226,6 +230,7 @@ def make_optimiser(
     is_interpreted: bool = False,
     *,
     model: Model | None = None,
+    decay_groups: Sequence[Any] = (),
 ) -> Optimiser:
     """Return an optimiser.
 
@@ -244,6 +249,8 @@ def make_optimiser(
         See :class:`Optimiser`.
     model : Model, optional
         An optimiser of one's own sees the parameters as this model's tree; else as one flat vector.
+    decay_groups : sequence
+        The settings of that name, which need the model.
 
     Raises
     ------
@@ -255,7 +262,35 @@ def make_optimiser(
     if not isinstance(rate, Mapping) or rate.get("name") == "constant":
         rates.append(rates[0](0))
     rule = make_transformation(name, factory, params, rates, model, where)
-    return Optimiser(str(name), rule, is_portable, is_interpreted)
+    return with_decay_groups(Optimiser(str(name), rule, is_portable, is_interpreted), decay_groups, model, where)
+
+
+def with_decay_groups(optimiser: Optimiser, groups: Sequence[Any], model: Model | None, where: str) -> Optimiser:
+    """Return a shipped optimiser whose weight decay differs by tensor, as its ``decay_groups`` say."""
+    if not groups or model is None or is_own(optimiser.name):
+        return optimiser
+    factors = {tensor: group.factor for group in groups for tensor in group.tensors}
+    names = [name.replace("_orig_mod.", "") for name in model.piece_names]  # as torch.compile calls them
+    if unknown := factors.keys() - {*names, *map(str, model.shapes)}:
+        raise unknown_name(f"{where}.decay_groups", min(unknown), names)
+    runs = tuple(
+        (math.prod(shape), factors.get(name, factors.get(str(shape), 1.0)))
+        for name, shape in zip(names, model.shapes, strict=True)
+    )
+    return replace(optimiser, rule=_on_scaled_weights(optimiser.rule, runs), takes_pieces=False)
+
+
+@lru_cache(maxsize=64)
+def _on_scaled_weights(
+    rule: optax.GradientTransformation, runs: tuple[tuple[int, float], ...]
+) -> optax.GradientTransformation:
+    """Return a rule that sees the weights times factors; a shipped one reads them only for their decay."""
+
+    def update(gradient: jax.Array, state: OptState, params: jax.Array) -> Any:
+        factors = jnp.concatenate([jnp.full(size, factor, jnp.float32) for size, factor in runs])
+        return rule.update(gradient, state, factors * params)
+
+    return optax.GradientTransformation(rule.init, update)
 
 
 def find_optimiser(where: str, name: Any, known: Mapping[str, Any]) -> Any:

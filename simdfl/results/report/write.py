@@ -22,6 +22,7 @@ from simdfl.results.text.answers import answers
 from simdfl.results.text.html import render
 from simdfl.results.text.next_steps import is_published
 from simdfl.results.text.opening_costs import opening_costs
+from simdfl.results.text.recipe_sheet import recipe_sheet
 from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import (
     attack_sentence,
@@ -129,6 +130,7 @@ def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool 
         topics=topics,
         pictures=list(unused.values()),
         data=data_section(tables),
+        recipe=recipe_sheet(tables.data),
         sheets=[opening_costs(tables), *all_sheets(tables)],
     )
 

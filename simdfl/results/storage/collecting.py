@@ -157,7 +157,9 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
 
         provenance["commits"] = commits_of(loaded.scenario.learning)
     main = next(iter(provenance["runs"].values()))["figures"]
-    main["notices"] = [*loaded.notices, *withholding_notices(loaded.scenario), *main["notices"]]
+    main["notices"] = list(
+        dict.fromkeys([*loaded.notices, *withholding_notices(loaded.scenario), *main["notices"]])
+    )
     every = list(main["notices"])
     for name, about in list(provenance["runs"].items())[1:]:
         said = about["figures"]["notices"]

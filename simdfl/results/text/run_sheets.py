@@ -20,6 +20,7 @@ from simdfl.results.text.acts import is_attack_absent
 from simdfl.results.text.checks import probability_text, speed_up_text
 from simdfl.results.text.data_sheet import data_sheet
 from simdfl.results.text.model_sheets import TASK_SHEETS, breakdown_sheet, score, score_name, tested_on
+from simdfl.results.text.recipe_sheet import recipe_sheet
 from simdfl.support.formatting import NONE, percent
 from simdfl.units import format_bytes, format_wei, in_one_unit
 
@@ -351,11 +352,12 @@ def summary_sheets(tables: RunTables) -> list[Sheet]:
     """Return the tables of the summary."""
     by_peer = [breakdown_sheet] if tested_on(tables) else []
     builders = (outcome_sheet, *by_peer, *TASK_SHEETS, removals_sheet, cost_sheet, data_sheet)
-    return [sheet for sheet in (make(tables) for make in builders) if sheet is not None and sheet.rows]
+    sheets = [*(make(tables) for make in builders), recipe_sheet(tables.data)]
+    return [sheet for sheet in sheets if sheet is not None and sheet.rows]
 
 
 def all_sheets(tables: RunTables) -> list[Sheet]:
-    """Return all tables of the report but that of the data, those of the summary first."""
+    """Return all tables of the report but those of data and recipe, those of the summary first."""
     builders = (
         *(outcome_sheet, breakdown_sheet, *TASK_SHEETS),
         *(cost_sheet, removals_sheet, accounts_sheet, assurance_sheet, calls_sheet),

@@ -12,7 +12,7 @@ from simdfl.notices import Notice
 from simdfl.plugins.foreign import FOREIGN, SEARCHED, in_our_terms
 from simdfl.scenario.catalogue import catalogue_key, names_at, names_of_kind
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.locate import Tree
+from simdfl.scenario.parsing.locate import NameRead, Tree
 from simdfl.scenario.parsing.normalise import NAME_KEYS
 
 
@@ -29,7 +29,7 @@ def written_out(tree: Tree, notices: list[Notice] | None = None) -> Tree:
 
 def _written_out(tree: Tree, value: Any, path: Path, notices: list[Notice]) -> Any:
     if path[-1:] in (("params",), ("baselines",)) or not isinstance(value, (dict, list)):
-        return value
+        return str(value) if isinstance(value, NameRead) else value
     if isinstance(value, list):
         return [_written_out(tree, item, (*path, index), notices) for index, item in enumerate(value)]
     section = {key: _written_out(tree, item, (*path, key), notices) for key, item in value.items()}

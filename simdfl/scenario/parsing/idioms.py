@@ -66,7 +66,7 @@ RENAMED = {
     "learning.privacy.dp.epsilon": "target_epsilon dp_epsilon privacy_budget",
     "learning.privacy.dp.delta": "target_delta dp_delta",
     "learning.privacy.dp.noise_multiplier": "sigma dp_sigma dp_noise noise_scale",
-    "learning.privacy.dp.clip": "max_grad_norm l2_norm_clip clipping_norm clip_norm dp_clip",
+    "learning.privacy.dp.clip": "l2_norm_clip dp_clip",
     "topology.name": "graph overlay",
     "network.loss": "packet_loss packet_loss_rate loss_rate drop_rate packet_drop drop_prob drop_probability",
     "network.uplink_mbps": "uplink upload upload_speed upload_bandwidth uplink_bandwidth",
@@ -77,11 +77,17 @@ RENAMED = {
 }
 """By our key, other words for it that take the same value."""
 
+CLIPPING = (
+    "max_grad_norm clipping_norm clip_norm max_norm grad_clip clip_grad gradient_clipping clip_grad_norm "
+    "gradient_clip_val"
+)
+OF_PRIVACY = re.compile(r"'(dp|dp_\w+|noise_\w+|sigma|target_epsilon|privacy_budget)':")
+"""Keys by which a scenario, in its ``repr``, asks for differential privacy."""
 WITHOUT_KEY = {
     "fraction_evaluate min_evaluate_clients": "the model is always evaluated on the whole test set",
     "min_available_clients": "all peers.count clients are there from the start",
     "timeout round_timeout": "deadlines follow from the job, unless contracts.commit_s and the like give them",
-    "grad_clip gradient_clipping clip_grad_norm gradient_clip_val": "gradients are clipped by the aggregator "
+    CLIPPING: "gradients are clipped in local steps (learning.local_steps.clip), by the aggregator "
     "(protocol.clip_radius, or protocol.rule: norm_clip) or for privacy (learning.privacy.dp.clip)",
     "sample_rate": "the sampling rate is learning.batch_size over a peer's number of samples",
     "gas_price base_fee": "fees follow from chain.profile and chain.demand",
@@ -186,6 +192,13 @@ def _local(key: str, other: str) -> Idiom:
     return lambda _, value: {f"learning.local_steps.{key}": value, f"learning.local_steps.{other}": REMOVE}
 
 
+def _clipping(tree: Tree, value: Any) -> Cure:
+    """Return the norm of differential privacy only where that is asked for, since it brings noise."""
+    if OF_PRIVACY.search(repr(tree.value)):
+        return {"learning.privacy.dp.clip": value}
+    return {"learning.local_steps.clip": value} if value_at(tree.value, ("learning", "local_steps")) else {}
+
+
 def _partition(name: str, parameter: str) -> Idiom:
     return lambda _, value: {"learning.partition": {"name": name, "params": {parameter: value}}}
 
@@ -286,6 +299,7 @@ REPHRASED: dict[str, Idiom] = {
         "epochs", "count"
     ),
     "num_local_steps nb_local_steps local_iterations local_iters inner_steps": _local("count", "epochs"),
+    CLIPPING: _clipping,
     "amp mixed_precision bf16": _choice("learning.precision", {"true bf16 bfloat16": "bfloat16"}),
     "data": _data,
     "alpha dirichlet dirichlet_alpha partition_alpha concentration": _partition("dirichlet", "alpha"),

@@ -69,6 +69,16 @@ class Origin:
         return replace(self, prefix=prefix)
 
 
+class NameRead(str):
+    """The name of an optimiser that was read from an object, and that `source`."""
+
+    source: Any = None
+
+    def __deepcopy__(self, memo: Any) -> NameRead:
+        """Return itself, so that the source keeps its identity."""
+        return self
+
+
 @dataclass
 class Tree:
     """Plain data and the origins of its values; the root's origin is always known."""

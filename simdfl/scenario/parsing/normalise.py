@@ -26,7 +26,7 @@ from simdfl.scenario.editor_schema import SHORT_KEYS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.conflicts import Conflict, refusal, value_at
 from simdfl.scenario.parsing.error_messages import Schema, schema_at
-from simdfl.scenario.parsing.locate import Tree, dotted
+from simdfl.scenario.parsing.locate import NameRead, Tree, dotted
 
 NAME_KEYS = ("name", "becomes")
 """The key beside ``params`` that says whose they are."""
@@ -252,9 +252,9 @@ def _chosen(scenario: Any, owner: Path) -> tuple[str, Schema]:
     """Return the registered name that a section has, with its parameters."""
     for key in NAME_KEYS:
         name = value_at(scenario, (*owner, key)) or _section_schema((*owner, key)).get("default")
-        if type(name) is str:
+        if type(name) in (str, NameRead):
             names = names_at(catalogue_key((*owner, key)))
-            ours = match(name, names) or ""
+            ours = match(str(name), names) or ""
             return ours, names.get(ours, {})
     return "", {}
 

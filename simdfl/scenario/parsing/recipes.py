@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
@@ -21,10 +21,11 @@ from simdfl.plugins.torch_recipes import Settings
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.error_messages import default_at
-from simdfl.scenario.parsing.locate import Tree, dotted
+from simdfl.scenario.parsing.locate import NameRead, Tree, dotted
 
 LOSS = ("learning", "loss")
-OPTIMISERS = (("learning", "optimiser"), ("learning", "local_steps", "optimiser"))
+OUTER, LOCAL = OPTIMISERS = (("learning", "optimiser"), ("learning", "local_steps", "optimiser"))
+MOMENTS = ("learning", "local_steps", "moments")
 STEPS = ("protocol", "steps")
 TORCH_NAME = re.compile(r"(?:torch\.(?:optim|nn)[\w.]*[.:]|(?:optim|nn|lr_scheduler)\.(?:\w+\.)*)([A-Za-z]\w*)")
 SCHEDULER_NAME = re.compile(r"([A-Z]\w*LR|CosineAnnealingWarmRestarts|ReduceLROnPlateau)")
@@ -79,8 +80,12 @@ def implied_by(path: Path, value: Any, place: str, stated: Callable[[Path], Any]
         thing = torch_recipes.built_optimiser(place, thing, {})
     if not torch_recipes.is_optimiser(thing):
         return section, {}
-    torch_recipes.check_covers(place, thing, _target(stated(("learning", "model", "name"))))
-    return section, torch_recipes.optimiser_settings(place, thing)
+    model = _target(stated(("learning", "model", "name")))
+    torch_recipes.check_covers(place, thing, model)
+    settings = torch_recipes.optimiser_settings(place, thing, model)
+    name = settings["name"] = NameRead(settings["name"])
+    name.source = thing
+    return section, settings
 
 
 def write_out_recipe(tree: Tree) -> list[Notice]:
@@ -100,6 +105,48 @@ def write_out_recipe(tree: Tree) -> list[Notice]:
         if _is_section(tree, (*path, "schedule")):
             notices += _write_out_schedule(tree, path)
     return notices
+
+
+def _source(tree: Tree, path: Path) -> Any:
+    """Return the object from which the optimiser at `path` was read, or None."""
+    name = value_at(tree.value, (*path, "name"))
+    return name.source if isinstance(name, NameRead) else None
+
+
+def _refuse_shared_optimiser(tree: Tree) -> None:
+    def objects(path: Path) -> set[int]:
+        schedule = _target(value_at(tree.value, (*path, "schedule", "name")))
+        scheduled = schedule.optimizer if torch_recipes.is_scheduler(schedule) else None
+        return {id(one) for one in (_source(tree, path), scheduled) if one is not None}
+
+    if objects(OUTER) & objects(LOCAL):
+        raise UserError(
+            f"{_place(tree, OUTER)}: applies each round's update, but it or its schedule has the optimiser of "
+            f"the local steps; give the clients' scheduler as {dotted(LOCAL)}.schedule, and for FedAvg set "
+            f"{dotted(OUTER)}: {{name: sgd, learning_rate: 1}}"
+        )
+
+
+def check_optimiser_objects(tree: Tree) -> Iterator[Notice]:
+    """Refuse the clients' optimiser as the server's, and yield what a script may do with one unstated."""
+    _refuse_shared_optimiser(tree)
+    for path in OPTIMISERS:
+        source, key = _source(tree, path), dotted((*path, "schedule"))
+        if source and "initial_lr" in source.param_groups[0] and not value_at(tree.value, (*path, "schedule")):
+            yield Notice(
+                f"{dotted(path)} has a scheduler that was not given, so its rate stays constant; give that as "
+                f"{key}, or state constant there.",
+                "scheduler_missing",
+                key,
+            )
+    local, key = _source(tree, LOCAL), dotted(MOMENTS)
+    if local and local.param_groups[0].get("momentum", True) and not value_at(tree.value, MOMENTS):
+        yield Notice(
+            f"Unless validators recompute rounds, a client keeps the moments of its {type(local).__name__} from "
+            f"round to round; if your script builds it anew in each, set {key}: reset, and else state auto.",
+            "moments_kept",
+            key,
+        )
 
 
 def _is_section(tree: Tree, path: Path) -> bool:
@@ -154,7 +201,8 @@ def _write_out_optimiser(tree: Tree, path: Path) -> None:
         if options.get("lr", rate) != rate:
             raise UserError(f"{place}: params.lr differs from learning_rate; keep one")
         options |= {} if rate is None else {"lr": rate}
-        section |= torch_recipes.optimiser_settings(place, torch_recipes.built_optimiser(place, thing, options))
+        settings = torch_recipes.optimiser_settings(place, torch_recipes.built_optimiser(place, thing, options))
+        section |= settings | {"decay_groups": section.get("decay_groups", [])}
     elif torch_recipes.is_optimiser(thing):  # the trial of a cure has moved it here
         section |= torch_recipes.optimiser_settings(place, thing)
     elif section["name"] in ("adam", "adamw") and "betas" in options:

@@ -105,6 +105,25 @@ class ScheduleConfig(Section):
         return {"name": self.name, "initial": initial, "params": ends | self.params, "steps": steps}
 
 
+class DecayGroup(Section):
+    """Tensors with a weight decay of their own."""
+
+    tensors: list[str] = Field(description="Their names in run.weights, or shapes as text, such as '(64,)'.")
+    factor: float = Field(default=0.0, ge=0, description="Their weight decay over the optimiser's, no unit.")
+
+
+def _lacks_decay(optimiser: Any) -> bool:
+    return is_own(optimiser.name) or not (optimiser.params.get("weight_decay") or optimiser.params.get("decay"))
+
+
+_NO_DECAY = "unless a shipped optimiser has weight decay"
+_WITHOUT_DECAY = NoEffect(_NO_DECAY, lambda s: _lacks_decay(s.learning.optimiser))
+_WITHOUT_LOCAL_DECAY = NoEffect(
+    _NO_DECAY, lambda s: s.learning.local_steps and _lacks_decay(s.learning.local_steps.optimiser)
+)
+_DECAY_GROUPS = "Tensors whose weight decay differs, as in torch's parameter groups."
+
+
 class OptimiserConfig(Section):
     """How an aggregate changes the weights."""
 
@@ -120,6 +139,9 @@ class OptimiserConfig(Section):
         default_factory=ScheduleConfig, description="How the learning rate changes; cosine ends with the run."
     )
     params: Params = Field(default_factory=dict, description=PARAMS)
+    decay_groups: Annotated[list[DecayGroup], _WITHOUT_DECAY] = Field(
+        default_factory=list, description=_DECAY_GROUPS
+    )
 
 
 class LocalOptimiserConfig(Section):
@@ -134,6 +156,9 @@ class LocalOptimiserConfig(Section):
         description="How the learning rate changes from round to round; cosine ends with the run.",
     )
     params: Params = Field(default_factory=dict, description=PARAMS)
+    decay_groups: Annotated[list[DecayGroup], _WITHOUT_LOCAL_DECAY] = Field(
+        default_factory=list, description=_DECAY_GROUPS
+    )
 
 
 def _makes_one_local_step(learning: Learning) -> bool:
@@ -150,6 +175,10 @@ _WITH_REPLAYS = NoEffect(
     lambda s: replays_moments(s) and protocol_traits(s).uses("protocol.replay_steps"),
 )
 _WITH_ONE_LOCAL_STEP = NoEffect("with one local step", lambda s: _makes_one_local_step(s.learning))
+_WITHOUT_SHORT_BATCHES = NoEffect(
+    "unless epochs are cut into batches",
+    lambda s: s.learning.local_steps and (not s.learning.local_steps.epochs or s.learning.batch_size == "full"),
+)
 
 
 class LocalStepsConfig(Section):
@@ -180,6 +209,15 @@ class LocalStepsConfig(Section):
         default=0.0,
         ge=0,
         description="FedProx's mu: the local loss gains mu/2 times the squared distance to the round's start.",
+    )
+    clip: float | None = Field(
+        default=None,
+        ge=1e-9,
+        le=1e9,
+        description="Greatest L2 norm of a local step's gradient, as in torch's clip_grad_norm_; null: any.",
+    )
+    drop_last: Annotated[bool | None, _WITHOUT_SHORT_BATCHES] = Field(
+        default=None, description="Leave out an epoch's short last batch; null: if a training DataLoader does."
     )
 
     @model_validator(mode="after")

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
 
 from simdfl.learning.data import Dataset
+from simdfl.simulation.analysis.recipe import recipe_figures
 from simdfl.simulation.recording.result import DataOverview
+from simdfl.simulation.world import World
 
 MOST_NAMES = 12
 MOST_FEATURES = 40
@@ -16,6 +19,16 @@ NAME_LENGTH = 40
 EXAMPLES = 10
 LEAST_SIDE, LONGEST_SIDE = 5, 64
 """In pixels. A sample with a shorter side is no image, and a larger image is thinned out."""
+
+
+def overview_of(world: World, is_private: bool, steps: Sequence[dict[str, Any]] = ()) -> DataOverview:
+    """Return the overview of a run's data with its recipe; `steps` are the rows of those that it has made."""
+    engine = world.training.engine
+    recipe = recipe_figures(world.scenario, engine)
+    used: list[Any] = [row.get("updates_used") for row in steps]
+    if world.traits.has_server and used and None not in used:  # only the server knows how many it takes
+        recipe["peers"] = float(np.mean(used))
+    return replace(data_overview(engine.dataset, is_private), recipe=recipe)
 
 
 def data_overview(data: Dataset, is_private: bool) -> DataOverview:

@@ -21,7 +21,7 @@ from simdfl.simulation.analysis.aggregation_weights import aggregation_rows, dro
 from simdfl.simulation.analysis.books import account_rows, call_rows, event_rows, standings
 from simdfl.simulation.analysis.books import keep_accounts as keep_accounts
 from simdfl.simulation.analysis.check_figures import check_figures, check_notices
-from simdfl.simulation.analysis.data_overview import data_overview
+from simdfl.simulation.analysis.data_overview import overview_of
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, timeout_share
@@ -113,7 +113,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         partition=count_classes(world.training.engine.dataset, world.training.partition),
         classes=classes,
         leaked_images=images,
-        data=data_overview(world.training.engine.dataset, is_private) if world.shows_data else None,
+        data=overview_of(world, is_private, steps) if world.shows_data else None,
         summary=summarise(world, steps) | totals | quality_figures(world, final.params),
         params=final.params,
         terms=None if world.job is None else world.job.terms,

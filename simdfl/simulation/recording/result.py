@@ -25,15 +25,16 @@ class DataOverview:
     sizes: dict[str, Any]
     contents: dict[str, Any] = field(default_factory=dict)
     images: np.ndarray | None = None
+    recipe: dict[str, Any] | None = None
 
     @property
     def figures(self) -> dict[str, Any]:
-        """The sizes and the contents together."""
-        return self.sizes | self.contents
+        """The sizes and the contents together, with the recipe by which they are learned."""
+        return self.sizes | self.contents | ({"recipe": self.recipe} if self.recipe else {})
 
     def withheld(self) -> DataOverview:
         """Return what may be shown beside a private run."""
-        return DataOverview(self.sizes)
+        return DataOverview(self.sizes, recipe=self.recipe)
 
 
 @dataclass

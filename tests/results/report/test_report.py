@@ -151,7 +151,7 @@ def test_all_but_the_answers_and_notices_is_folded_away(page: ET.Element) -> Non
     topics = {name for name in sections if name.startswith("topic-")}
     assert {"topic-set-up", "topic-guarantees"} <= topics
     figures = {f"figure-{name}" for name in PICTURES if name not in ANSWERS.values()}
-    assert sections - topics == figures | {f"table-{name}" for name in (*SHEETS, "data")}
+    assert sections - topics == figures | {f"table-{name}" for name in (*SHEETS, "data", "recipe")}
 
 
 def test_the_page_opens_with_four_answers_and_their_pictures(page: ET.Element) -> None:
@@ -170,7 +170,7 @@ def test_the_page_says_how_to_audit_its_folder(page: ET.Element, folder: Path) -
 
 def test_tables_name_their_columns_and_rows(page: ET.Element) -> None:
     tables = page.findall(f".//{HTML}table")
-    assert len(tables) == len(SHEETS) + 1  # and that of the data
+    assert len(tables) == len(SHEETS) + 2  # and those of the data and the recipe
     for table in tables:
         headings = table.findall(f"{HTML}thead/{HTML}tr/{HTML}th")
         assert {heading.attrib["scope"] for heading in headings} == {"col"}

@@ -39,9 +39,10 @@ def blaming_batch(size: int, is_training: bool) -> Iterator[None]:
     except Exception as error:  # whatever the module does
         mode = "training" if is_training else "evaluation"
         reason = f"{type(error).__name__}: {on_one_line(str(error)):.200}"
+        other_cure = ", or set learning.local_steps.drop_last: true" if is_training and size == 1 else ""
         raise Refusal(
             f"{place_of_error(error)} fails on a batch of {size} in {mode} "
-            f"({reason}); let it take every size in both modes"
+            f"({reason}); let it take every size in both modes{other_cure}"
         ) from error
 
 

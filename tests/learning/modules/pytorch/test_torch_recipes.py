@@ -100,7 +100,8 @@ OPTIMISERS = [
 @pytest.mark.parametrize(("kind", "options"), OPTIMISERS)
 def test_an_optimiser_gives_torchs_weights_as_the_outer_and_as_the_local_one(kind, options):
     theirs = stand_in(kind, 0.05, **options)
-    scenario = loaded({"learning.optimizer": theirs, "learning.local_steps": {"count": 2, "optimiser": theirs}})
+    rounds = {"count": 2, "optimiser": stand_in(kind, 0.05, **options)}
+    scenario = loaded({"learning.optimizer": theirs, "learning.local_steps": rounds})
     expected = in_torch(theirs)
     assert_close(in_simdfl(scenario), expected)
     local = make_local_steps(scenario.learning.local_steps).optimiser
@@ -294,7 +295,7 @@ class Focal(nn.CrossEntropyLoss):
         ("optimiser", lambda: stand_in(optim.Adam, amsgrad=True), "amsgrad"),
         ("optimiser", lambda: stand_in(momentum=0.9, dampening=0.1), "dampening"),
         ("optimiser", lambda: stand_in(maximize=True), "maximize"),
-        ("optimiser", lambda: two_groups(weight_decay=0.1), "groups differ in weight_decay"),
+        ("optimiser", lambda: two_groups(weight_decay=0.1), "weight_decay for tensors of shape"),
         ("optimiser", lambda: two_groups(lr=0.2), "groups differ in lr"),
         ("optimiser", stepped, "has made steps"),
         ("optimiser", lambda: with_hook(stand_in(), "step_pre"), "hook"),

@@ -1,0 +1,98 @@
+"""A run's recipe as it was understood: who steps which optimiser at which rates, and what looks unmeant."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import numpy as np
+
+from simdfl.learning.data import Dataset
+from simdfl.learning.engine.gradients import GradientEngine
+from simdfl.learning.optimisation.schedules import make_schedule, rate_at
+from simdfl.notices import Notice
+from simdfl.plugins.protocols import traits_of
+from simdfl.scenario import Scenario
+from simdfl.scenario.rates import LOCAL, optimisers_of
+
+DROP_LAST = "learning.local_steps.drop_last"
+MOST_RATES = 200
+"""Of a longer run, evenly spaced steps stand for all."""
+EARLY_SHARE = 0.97
+"""Learning ends early if the first half of a run has this share of the sum of its rates. Tenfold decays after
+each third of a run give 95 %."""
+
+
+def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
+    """Return the scenario with its loaders' ``drop_last`` written out, so that a manifest declares it."""
+    learning, rounds = scenario.learning, scenario.learning.local_steps
+    if rounds is None or not rounds.epochs or rounds.drop_last is not None or True not in data.drop_last:
+        return scenario
+    rounds = rounds.model_copy(update={"drop_last": True})
+    return scenario.model_copy(update={"learning": learning.model_copy(update={"local_steps": rounds})})
+
+
+def early_ends(scenario: Scenario) -> Iterator[Notice]:
+    """Yield a notice for each schedule that ends learning early."""
+    steps = scenario.protocol.steps
+    for key, optimiser in optimisers_of(scenario).items():
+        rates = _rates(key, optimiser, steps)
+        first_half = sum(rates[: (len(rates) + 1) // 2])
+        if len(rates) > 3 and first_half > EARLY_SHARE * sum(rates):
+            yield Notice(
+                f"{key}.schedule ends learning early: the first half of the run has "
+                f"{first_half / sum(rates):.1%} of the sum of its rates. It counts the {steps:,} steps of the "
+                "protocol, and neither epochs nor local steps; stretch it to these.",
+                "schedule_ends_early",
+                f"{key}.schedule",
+            )
+
+
+def last_batches(scenario: Scenario, engine: GradientEngine) -> Iterator[Notice]:
+    """Yield where ``drop_last`` is not what torch would do."""
+    size = engine.batching.size
+    if not (engine.batching.drops_last and engine.batching.by_epochs and size):
+        return
+    if len(engine.dataset.drop_last) > 1:
+        yield Notice(
+            f"Only some loaders drop their last batch, and {DROP_LAST} holds for all.", "last_batch", DROP_LAST
+        )
+    if any(engine.samples_of(peer) < size for peer in range(scenario.peers.count)):
+        sentence = f"Despite {DROP_LAST}, a peer with under {size:,} samples trains on its one short batch."
+        yield Notice(sentence, "last_batch", DROP_LAST)
+
+
+def _rates(key: str, optimiser: Any, steps: int) -> list[float]:
+    """Return an optimiser's rates from the first step to the last; one number if it is constant."""
+    if optimiser.schedule.name == "constant":
+        return [optimiser.learning_rate]
+    schedule = make_schedule(optimiser.schedule.completed(optimiser.learning_rate, steps), f"{key}.schedule")
+    return [rate_at(schedule, int(step)) for step in np.linspace(0, steps - 1, min(steps, MOST_RATES)).round()]
+
+
+def recipe_figures(scenario: Scenario, engine: GradientEngine) -> dict[str, Any]:
+    """Return the recipe as JSON values, for :func:`~simdfl.results.text.recipe_sheet.recipe_sheet`."""
+    steps, rounds, traits = (
+        scenario.protocol.steps,
+        scenario.learning.local_steps,
+        traits_of(scenario.protocol.name),
+    )
+    optimisers = []
+    for key, optimiser in optimisers_of(scenario).items():
+        rates = _rates(key, optimiser, steps)
+        optimisers.append(
+            {
+                "who": "server" if traits.has_server and key != LOCAL else "each peer",
+                "along": "gradients" if key == LOCAL or rounds is None else "rounds' updates",
+                "name": optimiser.name.rpartition(":")[2],
+                "rates": [f"{rate:.3g}" for rate in (rates[0], rates[-1])],
+            }
+        )
+    records = np.mean([engine.batching.records(engine.samples_of(peer)) for peer in range(scenario.peers.count)])
+    samples = float(records) * (engine.local_steps.stretches if engine.local_steps else 1)
+    figures = {"optimisers": optimisers, "steps": steps, "peers": scenario.sampled_count or scenario.peers.count}
+    figures |= {"batch_size": scenario.learning.batch_size, "epochs_an_update": samples / engine.dataset.n_train}
+    if rounds is None:
+        return figures
+    period = scenario.protocol.replay_steps if traits.is_checked else 0
+    return figures | {"keeps_moments": engine.keeps_moments, "period": period, "clip": rounds.clip}

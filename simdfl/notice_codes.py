@@ -104,7 +104,7 @@ _MACHINE = {
     "not_repeatable": "The device does not repeat a gradient's bits, so an audit cannot reproduce the run.",
     "validators_added": "A change has taken away a shipped scenario's checkers, so it runs with validators.",
     "unportable_rule": "Gradients are portable, but this protocol's aggregates may differ between processors.",
-    "unused_accelerator": "The machine has an accelerator that JAX does not use.",
+    "unused_accelerator": "JAX leaves an accelerator or its CUDA plugin unused.",
 }
 
 _PRIVACY = {

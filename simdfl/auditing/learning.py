@@ -23,7 +23,7 @@ from simdfl.learning.engine import backend
 from simdfl.learning.engine.fingerprint import name_bits
 from simdfl.learning.engine.gradients import GradientEngine, GradientHandle
 from simdfl.learning.engine.lanes import environment
-from simdfl.learning.engine.local_epochs import WIDEST
+from simdfl.learning.engine.local_epochs import declared_piece
 from simdfl.learning.engine.local_steps import make_local_steps
 from simdfl.learning.engine.states import shared_states
 from simdfl.learning.model import Model
@@ -31,6 +31,7 @@ from simdfl.learning.modules.model import ModuleModel
 from simdfl.learning.optimisation.compression import Packing, bounded, make_packing
 from simdfl.learning.optimisation.optimisers import Optimiser, make_optimiser
 from simdfl.learning.partitioning.partitioners import Partition
+from simdfl.learning.portable.known_results import require_known_results
 from simdfl.learning.portable.streams import is_portable, learning_rng
 from simdfl.learning.pretrained.hub import MissingExtra
 from simdfl.learning.sampling import batch_seed
@@ -198,11 +199,14 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
     declared = manifest["arithmetic"]
     try:
         backend.start_as_declared(declared)
+        if is_portable(rng):
+            require_known_results()
     except UserError as error:
         raise Unusable(str(error), code=Code.CANNOT_SET_UP) from error
     expected = {"class": settings.protocol.arithmetic.name.upper(), "batch_size": section.batch_size}
     if not is_portable(rng):
         expected |= dict.fromkeys(backend.OPTIONAL) | environment()
+        del expected["piece_bytes"]  # the audit cuts batches as the run did
     compared = [name for name in expected if name in declared or name not in backend.OPTIONAL]
     different = [name for name in compared if declared.get(name) != expected[name]]
     if different:
@@ -238,7 +242,6 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
             rounds=settings.protocol.steps,
         )
         states = shared_states(model.n_parameters)
-        widest = None if "piece_samples" in declared else WIDEST  # former releases cut alike on all devices
         engine = GradientEngine(
             model,
             data,
@@ -246,7 +249,7 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
             states=states,
             local_steps=local_steps,
             partition=partition,
-            widest=widest,
+            widest=declared_piece(model, declared),
         )
         packing = make_packing(section.compression, model.n_parameters, model.is_portable, model.shapes)
         params = first_weights(section, model, rng)

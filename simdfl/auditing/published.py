@@ -50,7 +50,7 @@ HASHES = ("base", "code")
 ARITHMETIC = {
     *("class", "backend", "device", "machine", "threads", "xla_flags"),
     *("jax", "jaxlib", "numpy", "lanes", "batch_size", "bits"),
-    *("matmul_precision", "platform_version", "piece_samples", "passes"),
+    *("matmul_precision", "platform_version", "piece_samples", "piece_bytes", "passes"),
 }
 """What it says of arithmetic."""
 

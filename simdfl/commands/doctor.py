@@ -18,6 +18,8 @@ from simdfl.learning.data import Dataset
 from simdfl.learning.engine import backend
 from simdfl.learning.engine.gradients import GradientEngine, shake
 from simdfl.learning.models import make_model
+from simdfl.learning.portable import known_results
+from simdfl.learning.portable.form import VARIABLE, default_form
 from simdfl.learning.sampling import batch_seed
 from simdfl.rng import Rng
 from simdfl.support import accelerators
@@ -79,6 +81,7 @@ def _of_machine() -> Iterator[Finding]:
     alone = ", one process at a time" if accelerators.has_one_owner() else ""
     yield "device", backend.device_name() + alone, backend.unused_accelerator() or ""
     yield _products()
+    yield _portable()
     yield from map(_repeats, MODELS)
 
 
@@ -90,6 +93,16 @@ def _products() -> Finding:
     error = np.linalg.norm(found - exact) / np.linalg.norm(exact)
     cure = "products are less precise than float32; unset JAX_DEFAULT_MATMUL_PRECISION unless you want that."
     return "float32 products", f"relative error {error:.0e}", "" if error < FLOAT32_ERROR else cure
+
+
+def _portable() -> Finding:
+    try:
+        form = default_form()
+    except UserError as error:
+        return VARIABLE, os.environ[VARIABLE], f"{error}."
+    if fault := known_results.fault(form):
+        return "portable arithmetic", f"misses known results ({form.value} form)", f"{fault}."
+    return "portable arithmetic", f"gives the known results ({form.value} form)", ""
 
 
 def _repeats(name: str) -> Finding:

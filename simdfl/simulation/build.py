@@ -25,6 +25,7 @@ from simdfl.learning.modules.ways import require_right_export
 from simdfl.learning.optimisation.compression import make_packing
 from simdfl.learning.optimisation.optimisers import check_steps, make_optimiser
 from simdfl.learning.partitioning.private_shards import Shards
+from simdfl.learning.portable.known_results import require_known_results
 from simdfl.learning.portable.streams import learning_rng
 from simdfl.learning.sizes import nominal_sizes
 from simdfl.learning.task import first_weights, load_task
@@ -261,6 +262,8 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
     backend.start()
     section = scenario.learning
     dataset, partition, model = load_task(section, scenario.peers.count, learning_rng(scenario), byzantine)
+    if model.is_portable:
+        require_known_results()
     n_computing = scenario.sampled_count or scenario.peers.count
     check_memory(model.n_parameters, n_computing)
     traits = traits_of(scenario.protocol.name)

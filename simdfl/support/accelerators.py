@@ -5,6 +5,7 @@ Nothing here imports JAX. Asking JAX would start its backend, which takes a TPU 
 
 from __future__ import annotations
 
+import logging
 import os
 import sys
 from collections.abc import Mapping
@@ -13,8 +14,10 @@ from pathlib import Path
 
 DETERMINISTIC = "--xla_gpu_deterministic_ops=true"
 """Selects GPU kernels with a fixed order of summation, and switches autotuning between them off."""
+CUBLAS = "--xla_gpu_enable_triton_gemm=false"
+"""Sends matrix products to cuBLAS. Without autotuning, Triton would get its first tiling, which is tiny."""
 FLAG_IS_OURS = "SIMDFL_ADDED_XLA_FLAG"
-"""Set in the environment, which worker processes inherit, where :func:`configure` has added that flag."""
+"""The variable that lists the flags which :func:`configure` has added; worker processes inherit it."""
 SHARED_PLUGINS = ("xla_cuda", "xla_rocm")
 """JAX plugins whose devices several processes can use at once."""
 NVIDIA_GPUS = Path("/proc/driver/nvidia/gpus")
@@ -25,21 +28,37 @@ TPU_VENDOR = "0x1ae0"
 TPU_CHIPS = ("0x0027", "0x0056", "0x005e", "0x0062", "0x0063", "0x006f", "0x0076", "0x007c", "0x0083")
 """PCI identifiers of TPUs; Google's network cards and disks have the same vendor."""
 
+plugin_failures: list[str] = []
+"""Why JAX's CUDA plugin did not start in this process."""
+
 
 def configure() -> None:
     """Set the environment that JAX reads when its backend starts; what the user has set stays."""
     # By default each process would reserve 75 % of a GPU, and the second one would fail.
     os.environ.setdefault("XLA_PYTHON_CLIENT_PREALLOCATE", "false")
+    if not may_use_gpus():
+        return
+    logging.getLogger("jax._src.xla_bridge").addFilter(_keep_plugin_failure)
     flags = os.environ.get("XLA_FLAGS", "")
-    if "deterministic_ops" not in flags and may_use_gpus():
-        os.environ["XLA_FLAGS"] = f"{flags} {DETERMINISTIC}".strip()
-        os.environ[FLAG_IS_OURS] = "1"
+    wanted = () if "deterministic_ops=false" in flags else (DETERMINISTIC, CUBLAS)
+    if added := [flag for flag in wanted if flag.partition("=")[0] not in flags]:
+        os.environ["XLA_FLAGS"] = " ".join([flags, *added]).strip()
+        os.environ[FLAG_IS_OURS] = " ".join(added)
+
+
+def _keep_plugin_failure(record: logging.LogRecord) -> bool:
+    """Keep the cause in place of JAX's traceback, which blames a missing library where the driver is missing."""
+    if not record.exc_info or "xla_cuda" not in record.getMessage():
+        return True
+    plugin_failures.append(str(record.exc_info[1]))
+    return False
 
 
 def users_flags() -> str:
     """Return ``XLA_FLAGS`` without what :func:`configure` has added."""
     flags = os.environ.get("XLA_FLAGS", "")
-    return flags.replace(DETERMINISTIC, "").strip() if FLAG_IS_OURS in os.environ else flags
+    added = os.environ.get(FLAG_IS_OURS, "").split()
+    return " ".join(flag for flag in flags.split(" ") if flag not in added)
 
 
 def chosen_platforms() -> set[str]:

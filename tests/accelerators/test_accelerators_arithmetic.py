@@ -35,12 +35,15 @@ def test_a_cpu_declares_what_it_always_has():
 
 def test_an_accelerator_is_named_and_declares_its_version(monkeypatch):
     device = SimpleNamespace(
-        device_kind="NVIDIA H100", client=SimpleNamespace(platform_version="PJRT\ncuda 13000")
+        device_kind="NVIDIA H100",
+        client=SimpleNamespace(platform_version="PJRT\ncuda 13000"),
+        memory_stats=lambda: {"bytes_limit": 60 * 2**30},
     )
     monkeypatch.setattr(jax, "default_backend", lambda: "gpu")
     monkeypatch.setattr(jax, "devices", lambda: [device] * 2)
     monkeypatch.setattr(jax, "local_devices", lambda: [device] * 2)
     assert environment()["platform_version"] == "PJRT cuda 13000"
+    assert environment()["piece_bytes"] == str(16 * 2**30)
     assert backend.device_name() == "2 × NVIDIA H100 (GPU)"
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import sys
 from types import SimpleNamespace
@@ -16,6 +17,8 @@ from simdfl.support import accelerators
 from tests.support.small_runs import build_small
 
 CORES = 16
+OURS = f"{accelerators.DETERMINISTIC} {accelerators.CUBLAS}"
+TRITON = "--xla_gpu_enable_triton_gemm=true"
 
 
 @pytest.fixture
@@ -27,6 +30,8 @@ def machine(tmp_path, monkeypatch):
     monkeypatch.setattr(accelerators, "NVIDIA_GPUS", tmp_path / "gpus")
     monkeypatch.setattr(accelerators, "NVIDIA_FILES", [tmp_path / "libcuda.so.1"])
     monkeypatch.setattr(accelerators, "PCI_DEVICES", tmp_path / "pci")
+    monkeypatch.setattr(accelerators, "plugin_failures", [])
+    monkeypatch.setattr(logging.getLogger("jax._src.xla_bridge"), "filters", [])
     monkeypatch.setattr(workers, "usable_cores", lambda: CORES)
     monkeypatch.setattr(sys, "path", [str(tmp_path / "site"), *(p for p in sys.path if "-packages" not in p)])
 
@@ -87,8 +92,10 @@ def test_more_workers_than_a_tpu_allows_become_one_and_are_told(machine):
     "parts, given, expected",
     [
         ((), None, None),
-        (("cuda plugin",), None, accelerators.DETERMINISTIC),
-        (("cuda plugin",), "--a=1", f"--a=1 {accelerators.DETERMINISTIC}"),
+        (("cuda plugin",), None, OURS),
+        (("cuda plugin",), "--a=1  --b=1", f"--a=1  --b=1 {OURS}"),
+        (("cuda plugin",), accelerators.DETERMINISTIC, OURS),
+        (("cuda plugin",), TRITON, f"{TRITON} {accelerators.DETERMINISTIC}"),
         (("cuda plugin",), "--xla_gpu_deterministic_ops=false", "--xla_gpu_deterministic_ops=false"),
     ],
 )
@@ -113,6 +120,40 @@ def test_the_users_memory_settings_stay(machine, name):
 def test_a_plugin_that_did_not_start_is_pointed_out(machine):
     machine("two gpus", "cuda plugin")
     assert "driver" in backend.unused_accelerator()
+
+
+def fail_as_a_plugin(name):
+    """Log what JAX logs where a plugin cannot initialise itself."""
+    try:
+        raise RuntimeError("Unable to load cuPTI.")
+    except RuntimeError:
+        logging.getLogger("jax._src.xla_bridge").exception("Exception when calling %s.initialize()", name)
+
+
+@pytest.mark.parametrize(
+    "parts, variables, said",
+    [((), {}, "no NVIDIA driver"), (("two gpus",), {}, "cuPTI"), ((), {"CUDA_VISIBLE_DEVICES": ""}, None)],
+)
+def test_the_cuda_plugins_traceback_becomes_a_sentence(machine, caplog, parts, variables, said):
+    machine("cuda plugin", *parts, **variables)
+    accelerators.configure()
+    fail_as_a_plugin("jax_plugins.xla_cuda13")
+    assert not caplog.records
+    sentence = backend.unused_accelerator()
+    assert sentence is None if said is None else said in sentence
+    fail_as_a_plugin("jax_plugins.another")
+    assert len(caplog.records) == 1
+
+
+@pytest.mark.parametrize(
+    "declared, expected",
+    [(OURS, OURS), (accelerators.DETERMINISTIC, accelerators.DETERMINISTIC), ("", ""), ("--xla_dump_to=x", OURS)],
+)
+def test_an_audit_takes_the_flags_of_an_earlier_release_and_no_others(machine, declared, expected):
+    machine("cuda plugin")
+    accelerators.configure()
+    backend.start_as_declared({"backend": "gpu", "platform_version": "cuda", "xla_flags": declared})
+    assert os.environ["XLA_FLAGS"] == expected
 
 
 def test_a_run_names_the_extra(monkeypatch):

@@ -3,6 +3,7 @@
 * ``gradients``: the engine, and the place to begin; it returns ``handles``, and keeps weights in ``states``
 * ``kernels``, ``lanes``, ``backend``: the compiled functions, their batching over devices, and the choice of CPU,
   GPU or TPU
+* ``memory``: the samples that fit into one call on an accelerator
 * ``native``: gradients whose passes torch computes
 * ``threads``: several peers side by side on a CPU's cores
 * ``local_steps``, ``local_epochs``, ``fused_rounds``: local training, FedProx's term included

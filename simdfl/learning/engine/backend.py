@@ -10,9 +10,10 @@ from typing import Any
 import jax
 
 from simdfl.errors import UserError, on_one_line
+from simdfl.learning.engine.memory import piece_bytes
 from simdfl.support import accelerators
 
-OPTIONAL = ("matmul_precision", "platform_version", "piece_samples")
+OPTIONAL = ("matmul_precision", "platform_version", "piece_samples", "piece_bytes")
 """Entries of an arithmetic class that a CPU with JAX's default settings does not have."""
 PRECISIONS = ("default", "high", "highest", "bfloat16", "tensorfloat32", "float32")
 """Those that every backend takes, so that an audit can adopt them from a manifest."""
@@ -36,7 +37,8 @@ def start() -> None:
     try:
         jax.devices()
     except (RuntimeError, AssertionError) as error:  # JAX asserts where JAX_PLATFORMS leaves it no backend
-        reason = on_one_line(str(error)).partition(" (set JAX_PLATFORMS")[0].partition(" (you may need")[0]
+        cause = next(iter(accelerators.plugin_failures), str(error))
+        reason = on_one_line(cause).partition(" (set JAX_PLATFORMS")[0].partition(" (you may need")[0]
         raise UserError(
             f"JAX cannot start its device ({reason[:200] or 'JAX_PLATFORMS names none that is here'}); end other "
             "programs that use it, or set JAX_PLATFORMS=cpu; 'simdfl doctor' shows what is installed"
@@ -52,13 +54,19 @@ def device_name() -> str:
 
 
 def unused_accelerator() -> str | None:
-    """Return what to do if this machine has an accelerator that JAX does not use, though it is allowed to."""
+    """Return what to do if JAX does not use this machine's accelerator or its CUDA plugin, though it may."""
     if jax.default_backend() != "cpu":
         return None
     if accelerators.usable_gpus():
+        cause = "".join(f" ({on_one_line(failure)[:200]})" for failure in accelerators.plugin_failures)
         return (
-            "JAX's CUDA plugin did not start, so the CPU computes; update the driver, install 'simdfl[cuda12]' "
-            "in place of 'simdfl[cuda]' for an older GPU, or set JAX_PLATFORMS=cpu."
+            f"JAX's CUDA plugin did not start{cause}, so the CPU computes; update the driver, install "
+            "'simdfl[cuda12]' in place of 'simdfl[cuda]' for an older GPU, or set JAX_PLATFORMS=cpu."
+        )
+    if accelerators.plugin_failures and "CUDA_VISIBLE_DEVICES" not in os.environ:  # else the user has hidden them
+        return (
+            "JAX's CUDA plugin is installed, but this machine has no NVIDIA driver or GPU, so the CPU computes; "
+            "set JAX_PLATFORMS=cpu if you want that."
         )
     return accelerators.missing_extra()
 
@@ -78,7 +86,7 @@ def _chosen_precision() -> str | None:
 
 
 def xla_flags() -> str:
-    """Return the flags that XLA computes with; on a CPU, without the one that simdfl adds for GPUs."""
+    """Return the flags that XLA computes with; on a CPU, without those that simdfl adds for GPUs."""
     return accelerators.users_flags() if jax.default_backend() == "cpu" else os.environ.get("XLA_FLAGS", "")
 
 
@@ -90,7 +98,8 @@ def optional_environment() -> dict[str, str]:
     is_cpu = jax.default_backend() == "cpu"
     version = None if is_cpu else " ".join(jax.devices()[0].client.platform_version.split())
     piece = None if is_cpu else str(ACCELERATOR_PIECE)
-    return {name: value for name, value in zip(OPTIONAL, (_chosen_precision(), version, piece)) if value}
+    values = _chosen_precision(), version, piece, piece_bytes()
+    return {name: str(value) for name, value in zip(OPTIONAL, values) if value}
 
 
 def start_as_declared(arithmetic: Mapping[str, Any]) -> None:
@@ -99,11 +108,12 @@ def start_as_declared(arithmetic: Mapping[str, Any]) -> None:
     The manifest is untrusted, so it only chooses among fixed settings. The caller must detect any remaining
     differences.
     """
-    is_cpu = arithmetic.get("backend") == "cpu"
+    is_cpu, own_flags = arithmetic.get("backend") == "cpu", accelerators.users_flags()
+    former_flags = own_flags, f"{own_flags} {accelerators.DETERMINISTIC}".strip()  # earlier releases added fewer
     if is_cpu:
         use_cpu()
-    elif arithmetic.get("xla_flags") == accelerators.users_flags():
-        os.environ["XLA_FLAGS"] = accelerators.users_flags()
+    elif arithmetic.get("xla_flags") in former_flags:
+        os.environ["XLA_FLAGS"] = arithmetic["xla_flags"]
     # Manifests of accelerators without a platform version are from before products stated their precision.
     unstated = None if is_cpu or "platform_version" in arithmetic else "default"
     precision = arithmetic.get("matmul_precision", unstated)

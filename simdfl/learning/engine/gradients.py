@@ -52,6 +52,7 @@ from simdfl.learning.engine.handles import EngineStats, Evaluation, GradientHand
 from simdfl.learning.engine.lanes import Lanes
 from simdfl.learning.engine.local_epochs import may_pad, steps_in_a_call, widest_piece
 from simdfl.learning.engine.local_steps import LocalSteps
+from simdfl.learning.engine.memory import fitting, piece_bytes
 from simdfl.learning.engine.states import OwnStates, SharedStates, Vector
 from simdfl.learning.engine.threads import Threads, local
 from simdfl.learning.model import Model
@@ -169,7 +170,8 @@ class GradientEngine:
         self._memo: OrderedDict[Key, Slot] = OrderedDict()
         self._alive: WeakValueDictionary[Key, Slot] = WeakValueDictionary()
         self._pending: list[Slot] = []
-        self._test = jax.device_put(in_pieces(dataset.x_test, dataset.y_test, model.scored_together))
+        self._scored = fitting(model, model.scored_together, piece_bytes())
+        self._test = jax.device_put(in_pieces(dataset.x_test, dataset.y_test, self._scored))
         self._test_threads = Threads(model.forward_flops * model.scored_together)
 
     def put(self, params: np.ndarray) -> bytes:
@@ -379,7 +381,7 @@ class GradientEngine:
     def evaluate_on(self, params: np.ndarray, indices: np.ndarray) -> Evaluation:
         """Return accuracy and loss of parameters (d,) on the training samples at `indices` (k,)."""
         dataset, model = self.dataset, for_inference(self.model, params, self.dataset)
-        pieces = in_pieces(dataset.x_train[indices], dataset.y_train[indices], model.scored_together)
+        pieces = in_pieces(dataset.x_train[indices], dataset.y_train[indices], self._scored)
         accuracy, loss = accuracy_and_loss(model, params, pieces)
         if (measure := model.objective.metrics) is None:
             return Evaluation(accuracy, loss)

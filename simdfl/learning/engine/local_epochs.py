@@ -11,6 +11,7 @@ loss. There a batch keeps its size, and each size is compiled.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial, reduce
 from typing import Any
 
@@ -25,6 +26,7 @@ from simdfl.learning.engine.fused_rounds import loops_well
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.engine.kernels import AuditedKernel, kernel, training_loss
 from simdfl.learning.engine.local_steps import LocalSteps, Terms, local_step
+from simdfl.learning.engine.memory import fitting, piece_bytes
 from simdfl.learning.engine.threads import for_any_thread, local, stop_if_cancelled
 from simdfl.learning.model import Model
 from simdfl.learning.optimisation.local_optimisers import RoundSums
@@ -45,7 +47,17 @@ _add, _subtract = portable(jnp.add), portable(jnp.subtract)
 
 def widest_piece(model: Model) -> int:
     """Return the samples in one call on this device at most. Pieces decide bits, so portable ones are fixed."""
-    return WIDEST if model.is_portable or jax.default_backend() == "cpu" else ACCELERATOR_PIECE
+    if model.is_portable or jax.default_backend() == "cpu":
+        return WIDEST
+    return fitting(model, ACCELERATOR_PIECE, piece_bytes())
+
+
+def declared_piece(model: Model, arithmetic: Mapping[str, Any]) -> int:
+    """Return :func:`widest_piece` as it was in the run of a manifest, whose device may have had other memory."""
+    if model.is_portable or "piece_samples" not in arithmetic:  # former releases cut alike on all devices
+        return WIDEST
+    declared = str(arithmetic.get("piece_bytes"))
+    return fitting(model, ACCELERATOR_PIECE, int(declared[:20]) if declared.isdecimal() else None)
 
 
 def steps_in_a_call(model: Model, local_steps: LocalSteps | None, device: Any) -> int:

@@ -144,15 +144,20 @@ def _is_ordinary(x: Array) -> Array:
 
 
 def _corrected_quotient(a: Array, b: Array) -> Array:
-    """Return IEEE's a / b from a device's estimate that is off by up to 32 units in the last place.
+    """Return IEEE's a / b on a device whose division is off by up to 4,096 units in the last place.
 
-    The remainder is then small, so int32 arithmetic gives it exactly although its terms overflow.
+    JAX documents up to 198 for a TPU's reciprocal. This is long division: the device estimates two digits of 12
+    bits each. Each remainder is small, so int32 arithmetic gives it exactly although its terms overflow.
     """
     (above, a_exponent), (below, b_exponent) = _split(a), _split(b)
     is_less = (above < below).astype(np.int32)
     above = above << is_less
-    estimate = (above.astype(np.float32) / below.astype(np.float32) * 2.0**24).astype(np.int32)
-    truncated = estimate + ((above << 24) - estimate * below) // below
+    estimate, remainder = jnp.zeros_like(above), above
+    for _ in range(2):
+        digit = (remainder.astype(np.float32) / below.astype(np.float32) * 2.0**12).astype(np.int32)
+        estimate = (estimate << 12) + digit
+        remainder = (remainder << 12) - digit * below
+    truncated = estimate + remainder // below
     magnitude = _join(truncated, a_exponent - b_exponent - is_less + 127)
     inverse = jnp.where(b == 0, np.inf, jnp.where(jnp.isinf(b), 0.0, jnp.sign(b)))
     return jnp.where(_is_ordinary(a) & _is_ordinary(b), jnp.sign(a) * magnitude, a) * inverse

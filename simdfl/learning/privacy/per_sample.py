@@ -19,6 +19,7 @@ from jax.extend.core import JaxprEqn
 
 from simdfl.learning.engine.kernels import kernel, training_loss
 from simdfl.learning.engine.lanes import fixed_generator
+from simdfl.learning.engine.memory import fitting, piece_bytes
 from simdfl.learning.engine.threads import own_device, stop_if_cancelled
 from simdfl.learning.model import Model
 from simdfl.learning.portable import jaxprs
@@ -43,6 +44,7 @@ def chunk_width(model: Model, batch_size: int = CHUNK) -> int:
     if jax.default_backend() != "cpu":
         whole = CHUNK * math.ceil((batch_size + 2 * math.sqrt(batch_size)) / CHUNK)
         width = max(width, min(whole, ACCELERATOR_CHUNK, model.scored_together))
+        width = fitting(model, width, piece_bytes())
     return max(1, min(width, CHUNK_BYTES // (4 * model.n_parameters)))
 
 

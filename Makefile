@@ -1,8 +1,10 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+OLDEST := 3.11
 NEWEST := 3.14
 TORCH := 2.13.0
+NVCC := 13.5.79.post1
 TORCH_INDEX ?= https://download.pytorch.org/whl/cpu
 
 version_of = $(shell $(1) -c 'import sys; print("%d.%d" % sys.version_info[:2])')
@@ -34,7 +36,7 @@ endef
 # reading all tests takes half as long then.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: demo test extended attacks slow slow-share outside release-check compare machines real live lint bench docs diagrams constraints clean
+.PHONY: demo test extended attacks slow slow-share outside gpu-compiler release-check compare machines real live lint bench docs diagrams constraints clean
 
 # The stamps make both targets idempotent: nothing is installed twice unless the requirements change.
 $(VENV)/.installed: pyproject.toml constraints.txt
@@ -74,6 +76,13 @@ $(VENV)/.installed-outside: $(VENV)/.installed-torch tests/outside/requirements.
 	$(PIP) --no-deps --requirement tests/outside/without-dependencies.txt
 	touch $@
 
+# XLA's CUDA compiler without cuDNN and cuBLAS, in the version of jaxlib. Nothing for TPUs belongs here: their library
+# asks a cloud's metadata service when it is loaded.
+$(VENV)/.installed-compiler: $(VENV)/.installed
+	$(INSTALL) -e ".[pretrained,privacy]" pytest pytest-timeout hypothesis flatbuffers nvidia-cuda-nvcc==$(NVCC) \
+		jax-cuda13-plugin==$$($(BIN)/python -c 'import jaxlib; print(jaxlib.__version__)')
+	touch $@
+
 demo: $(VENV)/.installed
 	$(BIN)/simdfl run byzantine_30pct
 
@@ -106,11 +115,24 @@ outside:
 	$(MAKE) build/outside/.installed-outside VENV=build/outside
 	build/outside/bin/python -m pytest $(OPTIONS) -m slow --no-skips @tests/outside/tests.txt
 
+# The programs of real runs meet XLA's CUDA compiler, in both pinned versions of JAX; no GPU is needed. Only the first
+# environment has torch, and leaves the programs of its module to the second. simdfl itself chooses the flags.
+gpu-compiler:
+	oldest=$$(.ci/provide python $(OLDEST)) && $(MAKE) VENV=build/compiler-oldest PYTHON="$$oldest" \
+		build/compiler-oldest/.installed-torch build/compiler-oldest/.installed-compiler
+	newest=$$(.ci/provide python $(NEWEST)) && $(MAKE) VENV=build/compiler-newest PYTHON="$$newest" \
+		build/compiler-newest/.installed-compiler
+	for version in oldest newest; do \
+		env -u JAX_PLATFORMS -u XLA_FLAGS build/compiler-$$version/bin/python -m pytest $(OPTIONS) -m slow --no-skips \
+			tests/compiler || exit 1; \
+	done
+
 # What CI rotates or leaves out, and the manual. Started again, it skips the tests that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs $(VENV)/.installed-torch
 	.ci/provide chromium
 	$(BIN)/python -m simdfl.live.requirements
 	$(MAKE) outside OPTIONS="$(OPTIONS) $(RESUME)"
+	$(MAKE) gpu-compiler OPTIONS="$(OPTIONS) $(RESUME)"
 	newest=$$(.ci/provide python $(NEWEST)) && $(MAKE) test VENV=build/newest PYTHON="$$newest" OPTIONS="$(OPTIONS) $(RESUME)"
 	$(PYTEST) -n 2 -m extended $(RESUME) tests/scenario/test_scenario_every_key.py
 	$(call slow_tier,$(RESUME))

@@ -1,0 +1,1 @@
+"""The programs of real runs, compiled by XLA for NVIDIA GPUs that are not there: `make gpu-compiler`."""

@@ -22,7 +22,7 @@ from simdfl.commands.common import (
     print_file,
 )
 from simdfl.errors import UserError
-from simdfl.notices import DATA_GUARDS, RECIPE_CHECKS, as_notice, notify
+from simdfl.notices import DATA_GUARDS, RECIPE_CHECKS, Notice, as_notice, notify
 from simdfl.plugins.own_code import look_in_working_folder
 from simdfl.support.interrupts import held
 
@@ -77,8 +77,8 @@ def add_run(commands: Any) -> None:
     parser.add_argument("--json-schema", action="store_true", help="print the scenarios' JSON Schema and stop")
 
 
-def _data_printer(world: World) -> Callable[[], None]:
-    """Return what prints the tables of a run's data and recipe, and their notices; it does not hold the data."""
+def _data_printer(world: World) -> Callable[[], list[Notice]]:
+    """Return what prints a run's data and recipe, and returns their notices; it does not hold the data."""
     from rich.console import Console
 
     from simdfl.results.text.data_sheet import overview_sheet
@@ -93,17 +93,16 @@ def _data_printer(world: World) -> Callable[[], None]:
     codes = RECIPE_CHECKS if is_private else (*DATA_GUARDS, *RECIPE_CHECKS)
     said = [notice for notice in map(as_notice, world.notices) if notice.code in codes]
 
-    def print_data() -> None:
+    def print_data() -> list[Notice]:
         for sheet in filter(None, sheets):
             print_sheet(Console(stderr=True), sheet)  # apart from the scenario's YAML
-        for notice in said:
-            notify(notice)
+        return said
 
     return print_data
 
 
-def _try_out(scenarios: Mapping[str, Scenario]) -> None:
-    """Assemble the runs, and show the main run's data unless any of them is refused."""
+def _try_out(scenarios: Mapping[str, Scenario]) -> list[Notice]:
+    """Assemble the runs; unless any is refused, show the main run's tables and return their notices."""
     from simdfl.execution.trial import assemble
 
     printers = []
@@ -114,8 +113,7 @@ def _try_out(scenarios: Mapping[str, Scenario]) -> None:
 
     for sentence in assemble(scenarios, look):
         notify(sentence, "not_assembled")
-    for print_data in printers:
-        print_data()
+    return [notice for print_data in printers for notice in print_data()]
 
 
 def _assemble_main(scenarios: Mapping[str, Scenario]) -> None:
@@ -153,8 +151,11 @@ def run(arguments: argparse.Namespace) -> int:
         print_file(show(loaded.scenario))
         sys.stdout.flush()
         with reviewing(tree, trial, request=request):
-            _try_out(scenarios)
-            forewarn(request, loaded, trial, None)
+            notices, said = _try_out(scenarios), set[str]()
+            forewarn(request, loaded, trial, None, said)
+        for notice in notices:
+            if notice.key not in said:
+                notify(notice)
         return DONE
     look_in_working_folder()
     if len(scenarios) > 1:

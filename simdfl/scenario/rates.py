@@ -18,8 +18,8 @@ ADAM_RATE, SGD_RATE = 0.001, 0.05
 """The default of Adam in torch and in its paper, and the rate from which on one was chosen for SGD."""
 ADAPTIVE_SERVER_RATE, MOST_ADAPTIVE_SERVER_RATE = 0.01, 0.1
 """Flower's defaults for FedYogi and for FedAdam."""
-LEAST_SERVER_RATE = 0.5
-"""Of an outer optimiser that is not adaptive; FedAvg has 1, and DiLoCo 0.7."""
+LEAST_SERVER_RATE = 0.3
+"""Of an outer optimiser that is not adaptive; FedAvg has 1, and DiLoCo is run with 0.4 to 0.7."""
 
 
 def optimisers_of(scenario: Scenario) -> dict[str, Any]:

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 import simdfl
+from simdfl.cli import main
 from simdfl.errors import UserError
 from simdfl.learning.sampling import Batching
 from simdfl.notices import RECIPE_CHECKS
@@ -38,7 +39,7 @@ def doubts(scenario):
         *[(OUTER, {"name": name}, False) for name in ("fedadam", "fedyogi", "fedadagrad", "adam", "optax:yogi")],
         (OUTER, {"name": "fedadam", "learning_rate": 0.1}, True),
         (OUTER, {"learning_rate": 0.05}, False),
-        (OUTER, {"name": "momentum", "learning_rate": 0.7}, True),
+        (OUTER, {"name": "momentum", "learning_rate": 0.4}, True),
         (OUTER, {"learning_rate": 0.1, "schedule": {"name": "table", "params": {"factors": [10] * 60}}}, True),
         (LOCAL, {"name": "adam"}, False),
         (LOCAL, {"name": "adam", "learning_rate": 0.01}, True),
@@ -111,6 +112,20 @@ def test_a_run_prints_its_recipe_and_one_notice_on_a_rate():
     run = simdfl.simulate("fedavg", changes | {"learning.model": "logistic"}, baselines=False)
     assert "With 3 updates in each of 2 steps" in " ".join(repr(run).split())
     assert [notice.code for notice in run.notices if notice.code in RECIPE_CHECKS] == ["unusable_rate"]
+
+
+@pytest.mark.extended
+def test_show_prints_the_recipe_and_each_doubt_once(capsys):
+    changes = [
+        "--set",
+        f"{OUTER}.name=fedadam",
+        "--set",
+        f"{LOCAL}.schedule={{name: step, params: {{every: 2}}}}",
+    ]
+    main(["run", "fedavg", "--show", "--no-baselines", *changes])
+    printed = capsys.readouterr().err
+    assert "covers 25 epochs" in " ".join(printed.split())
+    assert (printed.count(f"note: {OUTER}.learning_rate"), printed.count(f"note: {LOCAL}.schedule")) == (1, 1)
 
 
 def test_a_pass_drops_the_end_of_its_own_shuffle():

@@ -131,6 +131,19 @@ def test_local_steps_clip_before_the_decay_of_their_groups(protocol):
     torch.testing.assert_close(ours, descend(module, rounds["optimiser"], 6, 0.05), atol=1e-6, rtol=0)
 
 
+@pytest.mark.slow
+def test_groups_of_a_compiled_module_follow_their_scheduler():
+    module = network()
+    compiled = torch.compile(module, backend="eager")
+    optimiser = grouped(module)
+    scheduler = schedulers.StepLR(optimiser, 1, 0.5)
+    ours = trained({"model": compiled, "optimiser.schedule": scheduler}, 3)
+    for _ in range(3):
+        theirs = descend(module, optimiser, 1)
+        scheduler.step()
+    torch.testing.assert_close(list(ours.values()), list(theirs.values()), atol=1e-5, rtol=0)
+
+
 def test_groups_of_another_instance_are_found_by_shape_and_survive_a_file():
     module = network()
     groups = [{"params": [one], "weight_decay": 0.1 * (one.ndim > 1)} for one in module.parameters()]

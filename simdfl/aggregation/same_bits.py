@@ -8,7 +8,7 @@ for them, every row is rounded to 16 bits. That moves the result by some million
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import numpy as np
 
@@ -20,67 +20,91 @@ BITS = 15
 """Of the magnitude of a rounded entry. The products of a block's entries then add up exactly in float64."""
 WAITING_NUMBERS = 1 << 22
 """Of the blocks' inner products that are computed side by side, and wait to be added in order."""
+FEW_ROWS = 12
+"""Up to this number of rows, single inner products are quicker than a product of matrices."""
 STANDSTILL = 1e-6
 """The iteration ends when it changes no row's share by more than this part of it."""
 
 
-def clip_to_same_bits(rows: np.ndarray, tau: float) -> np.ndarray:
+Rows = np.ndarray | Sequence[np.ndarray]
+"""A matrix (n, d) float32, or its rows, which then need not be copied into one."""
+
+
+def clip_to_same_bits(rows: Rows, tau: float) -> np.ndarray:
     """Return CenteredClip (d,) float32 of rows (n, d) float32."""
     return clip_with_shares(rows, tau)[0]
 
 
-def clip_with_shares(rows: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:
+def clip_with_shares(rows: Rows, tau: float) -> tuple[np.ndarray, np.ndarray]:
     """Return :func:`clip_to_same_bits`, and the rows' coefficients (n,) float64 in it."""
     factors, _ = factors_and_lengths(rows, tau)
-    shares = (factors / _add(factors))[:, None]
-
-    def weigh(part: np.ndarray) -> np.ndarray:
-        return _add(np.multiply(part, shares, out=part)).astype(np.float32)
-
-    return np.concatenate(list(_by_blocks(weigh, rows))), shares[:, 0]
+    shares = factors / _add(factors)
+    weighed = _by_blocks(lambda part: _add_in_place(part).astype(np.float32), rows, shares)
+    return np.concatenate(list(weighed)), shares
 
 
-def factors_and_lengths(rows: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:
+def factors_and_lengths(rows: Rows, tau: float) -> tuple[np.ndarray, np.ndarray]:
     """Return the clip factors (n,) of rows (n, d) float32 at the fixed point, and the rows' norms (n,)."""
     products = _multiply(rows)
     return _find_factors(products, tau), np.sqrt(np.diagonal(products))
 
 
-def _by_blocks(compute: Callable[[np.ndarray], np.ndarray], rows: np.ndarray) -> Iterator[np.ndarray]:
-    """Yield in order what a function makes of copies of the rows (n, d) in float64, some columns at a time."""
-    width = max(64, BLOCK // len(rows))
-    blocks = [rows[:, start : start + width] for start in range(0, rows.shape[1], width)]
-    at_once = max(1, WAITING_NUMBERS // len(rows) ** 2)
-    for first in range(0, len(blocks), at_once):
-        some = blocks[first : first + at_once]
-        size_bytes = sum(block.nbytes for block in some)
-        yield from side_by_side(lambda block: compute(block.astype(np.float64)), some, size_bytes)
+def _by_blocks(
+    compute: Callable[[np.ndarray], np.ndarray], rows: Rows, factors: np.ndarray
+) -> Iterator[np.ndarray]:
+    """Yield in order what a function makes of the rows times their factors (n,), some columns at a time."""
+    count, size = len(rows), len(rows[0])
+    width = max(64, BLOCK // count)
+
+    def scaled(start: int) -> np.ndarray:
+        columns = slice(start, start + width)
+        if isinstance(rows, np.ndarray):
+            return np.multiply(rows[:, columns], factors[:, None], dtype=np.float64)
+        part = np.empty((count, min(width, size - start)))
+        for row, factor, into in zip(rows, factors, part):
+            np.multiply(row[columns], factor, out=into, dtype=np.float64)
+        return part
+
+    starts = range(0, size, width)
+    at_once = max(1, WAITING_NUMBERS // count**2)
+    for first in range(0, len(starts), at_once):
+        some = starts[first : first + at_once]
+        size_bytes = 4 * count * min(size, len(some) * width)
+        yield from side_by_side(lambda start: compute(scaled(start)), some, size_bytes)
 
 
-def _multiply(rows: np.ndarray) -> np.ndarray:
+def _multiply(rows: Rows) -> np.ndarray:
     """Return the inner products (n, n) of rows, each rounded to 16 bits by a unit of its own."""
-    _, exponents = np.frexp(np.maximum(rows.max(axis=1), -rows.min(axis=1)))
+    _, exponents = np.frexp(np.array([np.maximum(row.max(), -row.min()) for row in rows]))
     units = np.ldexp(1.0, exponents - BITS)
-
-    def multiply(part: np.ndarray) -> np.ndarray:
-        part *= 1.0 / units[:, None]  # exact, as a unit is a power of two
-        whole = np.rint(part, out=part)
-        return whole @ whole.T
-
     total = np.zeros((len(rows), len(rows)))
-    for products in _by_blocks(multiply, rows):
+    for products in _by_blocks(_rounded_products, rows, 1.0 / units):  # exact, as a unit is a power of two
         total += products
     return total * units * units[:, None]
 
 
-def _add(rows: np.ndarray) -> np.ndarray:
+def _rounded_products(part: np.ndarray) -> np.ndarray:
+    whole = np.rint(part, out=part)
+    if len(whole) > FEW_ROWS:
+        return whole @ whole.T
+    products = np.empty((len(whole), len(whole)))
+    for first, row in enumerate(whole):
+        products[first, first:] = products[first:, first] = np.vecdot(whole[first:], row)
+    return products
+
+
+def _add_in_place(rows: np.ndarray) -> np.ndarray:
     """Return the sum of some rows, always in the same order: of both halves, until one is left."""
     while len(rows) > 1:
-        half, last = len(rows) // 2, rows[-1]
-        is_odd, rows = len(rows) % 2, rows[:half] + rows[half : 2 * half]
+        half, is_odd, last = len(rows) // 2, len(rows) % 2, rows[-1]
+        rows = np.add(rows[:half], rows[half : 2 * half], out=rows[:half])
         if is_odd:
             rows[0] += last
     return rows[0]
+
+
+def _add(rows: np.ndarray) -> np.ndarray:
+    return _add_in_place(rows.copy())
 
 
 def _find_factors(products: np.ndarray, tau: float) -> np.ndarray:

@@ -123,7 +123,7 @@ class Learning:
 
     def aggregate(self, rows: Sequence[np.ndarray]) -> np.ndarray:
         """Return CenteredClip (d,) of gradients."""
-        return clip_to_same_bits(np.stack(rows), self.protocol.clip_radius)
+        return clip_to_same_bits(rows, self.protocol.clip_radius)
 
     def update(self, state: State, aggregate: np.ndarray) -> State:
         """Return the state after one step of the optimiser."""

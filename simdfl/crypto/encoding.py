@@ -43,6 +43,14 @@ def canonical_float32(array: ArrayLike) -> bytes:
     >>> canonical_float32([1.0, -0.0]).hex()
     '0000803f00000000'
     """
+    values = canonical_values(array)
+    if type(values.base) is bytes and len(values.base) == values.nbytes:
+        return values.base  # the array is a view of these bytes: nobody can change them
+    return values.tobytes()
+
+
+def canonical_values(array: ArrayLike) -> np.ndarray:
+    """Return an array whose memory holds :func:`canonical_float32`: typically the given one, and no copy."""
     given = np.asarray(array)
     if given.dtype.kind not in _REAL_KINDS or given.dtype.names:
         raise CryptoError(f"canonical_float32: {given.dtype} has no canonical encoding; use a real float array")
@@ -53,9 +61,7 @@ def canonical_float32(array: ArrayLike) -> bytes:
     if values.size and values.view("<i4").min() == _LEAST:  # only the bits of -0 are that number
         words = values.view("<u4")  # adding +0 would flush subnormals where the processor is told to
         values = np.where(words == _NEGATIVE_ZERO, np.uint32(0), words)
-    elif type(values.base) is bytes and len(values.base) == values.nbytes:
-        return values.base  # the array is a view of these bytes: nobody can change them
-    return values.tobytes()
+    return values
 
 
 def from_canonical_float32(data: bytes) -> np.ndarray:

@@ -11,6 +11,7 @@ References
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 
 from Crypto.Hash import keccak
 
@@ -23,7 +24,7 @@ def _frame(tag: str, parts: tuple[bytes, ...]) -> bytes:
     return b"".join(pieces)
 
 
-def sha256(data: bytes) -> bytes:
+def sha256(data: bytes | memoryview) -> bytes:
     """Return the plain SHA-256 of `data` (32 bytes)."""
     return hashlib.sha256(data).digest()
 
@@ -35,6 +36,20 @@ def digest(tag: str, *parts: bytes) -> bytes:
     False
     """
     return hashlib.sha256(_frame(tag, parts)).digest()
+
+
+def digest_of_pieces(tag: str, *parts: Sequence[bytes | memoryview]) -> bytes:
+    """Return the :func:`digest` of parts that are given in pieces, without copying them.
+
+    >>> digest_of_pieces("t", [b"a", b"b"], [b"c"]) == digest("t", b"ab", b"c")
+    True
+    """
+    state = hashlib.sha256(_frame(tag, ()))
+    for pieces in parts:
+        state.update(sum(memoryview(piece).nbytes for piece in pieces).to_bytes(8, "little"))
+        for piece in pieces:
+            state.update(piece)
+    return state.digest()
 
 
 def xof(tag: str, *parts: bytes, size: int) -> bytes:

@@ -17,6 +17,7 @@ from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import StepFinished
 from simdfl.protocols.training import ModelState, Training
 from simdfl.rng import Rng
+from simdfl.support.memo import Memo
 from simdfl.trace import Tracer
 
 
@@ -49,6 +50,7 @@ class BaselineJob:
     tally: UpdateTally = field(default_factory=UpdateTally, repr=False, compare=False, kw_only=True)
     poisson_rate: float | None = field(default=None, kw_only=True)
     _samples: dict[int, list[int]] = field(default_factory=dict, repr=False, compare=False)
+    _randomness: Memo = field(default_factory=lambda: Memo(8), init=False, repr=False, compare=False)
 
     def contributors(self, step: int) -> Sequence[int]:
         """Return who computes an update in a step, ascending: all, or a sample without replacement."""
@@ -60,7 +62,7 @@ class BaselineJob:
 
     def randomness(self, step: int) -> bytes:
         """Return the public randomness that names a step's batches: nobody needs to trust it here."""
-        return self.rng.batch_randomness(step)
+        return self._randomness.get(step, lambda: self.rng.batch_randomness(step))
 
     def session(self, aggregator: int, layers: tuple[int, ...] = ()) -> RuleSession:
         """Return one aggregator's use of the rule; every aggregator and step has randomness of its own."""

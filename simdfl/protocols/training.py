@@ -15,8 +15,8 @@ from weakref import WeakValueDictionary
 
 import numpy as np
 
-from simdfl.crypto.encoding import canonical_float32
-from simdfl.crypto.hashing import digest
+from simdfl.crypto.encoding import canonical_values
+from simdfl.crypto.hashing import digest_of_pieces
 from simdfl.errors import UserError
 from simdfl.learning.engine.gradients import Evaluation, GradientEngine, GradientHandle
 from simdfl.learning.engine.hidden_state import Witness
@@ -116,7 +116,9 @@ class Training:
     def _state(self, params: np.ndarray, opt_state: Any) -> ModelState:
         params.flags.writeable = False  # all peers share them
         handle = self.engine.put(params)
-        name = digest("simdfl/state", canonical_float32(params), self.optimiser.state_bytes(opt_state))
+        name = digest_of_pieces(
+            "simdfl/state", [canonical_values(params).data], self.optimiser.state_pieces(opt_state)
+        )
         state = ModelState(name, params, opt_state, handle)
         self._made[id(state)] = state
         return state
@@ -145,7 +147,13 @@ class Training:
     def state_bytes(self, state: ModelState) -> int:
         """Return the size of a state on the wire: parameters and the optimiser's arrays."""
         sizes = self.sizes
-        return sizes.vector_bytes() + sizes.scaled(len(self.optimiser.state_bytes(state.opt_state)))
+        pieces = self.optimiser.state_pieces(state.opt_state)
+        return sizes.vector_bytes() + sizes.scaled(sum(memoryview(piece).nbytes for piece in pieces))
+
+    @property
+    def block_bytes(self) -> int:
+        """The largest block of memory that a step takes many times: a vector in float64, or two in float32."""
+        return 8 * self.n_parameters + 2**12
 
     @property
     def noise(self) -> LocalNoise | CentralNoise | None:

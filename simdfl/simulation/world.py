@@ -34,6 +34,7 @@ from simdfl.simulation.recording.publication import Publication
 from simdfl.simulation.recording.result import Row, RunResult
 from simdfl.simulation.recording.timeline import Timeline
 from simdfl.simulation.unused_settings import unreached
+from simdfl.support.allocator import reusing_blocks
 
 CLOSING_BLOCKS = 4
 """Blocks made after the last peer has gone, so that its last transactions are included."""
@@ -130,7 +131,7 @@ class World:
         gc.set_threshold(100_000, 50, 50)
         outcome = "completed"
         try:
-            with collecting(self.notices):
+            with collecting(self.notices), reusing_blocks(self.training.block_bytes):
                 self._run()
             if self.chain is not None and self.chain.history.abort_reason:
                 outcome = f"aborted: {self.chain.history.abort_reason} (step {self.chain.history.open_step})"

@@ -34,7 +34,7 @@ from weakref import WeakValueDictionary
 import jax
 import numpy as np
 
-from simdfl.crypto.encoding import canonical_float32
+from simdfl.crypto.encoding import canonical_values
 from simdfl.crypto.hashing import sha256
 from simdfl.errors import SimdflError, UserError
 from simdfl.learning.data import Dataset
@@ -187,12 +187,12 @@ class GradientEngine:
                 "the parameters are not finite any more (training diverged); "
                 "use a smaller learning rate or a robust rule"
             )
-        raw = canonical_float32(params)
-        state = sha256(raw)
+        values = canonical_values(params).ravel()
+        state = sha256(values.data)
         if state not in self._states:
             if isinstance(self._states, OwnStates) and self._states.oldest in self._awaited:
                 self.flush()  # the row is read before it is given away
-            self._states.put(state, np.frombuffer(raw, dtype="<f4").astype(np.float32))
+            self._states.put(state, values if _is_immutable(values) else values.copy())
         self._states.use(state)
         return state
 
@@ -352,8 +352,8 @@ class GradientEngine:
         results = []
         for slots, arrays in begun:
             losses = np.atleast_1d(arrays[0])
-            gradients = np.atleast_2d(arrays[1])
-            results += [(slot, float(losses[slot.lane]), _row(gradients, slot.lane)) for slot in slots]
+            gradients = arrays[1] if isinstance(arrays[1], dict) else _rows(np.atleast_2d(arrays[1]), slots)
+            results += [(slot, float(losses[slot.lane]), gradients[slot.lane]) for slot in slots]
         return results
 
     def evaluate(self, params: np.ndarray) -> Evaluation:
@@ -450,7 +450,7 @@ class GradientEngine:
         state = self.put(shake(params, None, Rng(0).stream("self-test")))
         slots = [self._new_slot(state, batch_seed(b"self-test", 0, 0), None, self.trial_samples)]
         [(place, _)] = self._lanes.deal(slots)
-        first, second = (np.asarray(self._lanes.launch(self.model, slots, place)[1]) for _ in range(2))
+        [(_, _, first)], [(_, _, second)] = (self._compute([(place, slots)]) for _ in range(2))
         return np.array_equal(first.view(np.uint32), second.view(np.uint32))
 
     def require_portable_rules(self, params: np.ndarray) -> None:
@@ -559,14 +559,22 @@ class GradientEngine:
         self.stats.computed += 1
 
 
+def _is_immutable(values: np.ndarray) -> bool:
+    """Return whether an array is read-only, and so is all that it is a view of."""
+    base = values.base
+    return not values.flags.writeable and (not isinstance(base, np.ndarray) or _is_immutable(base))
+
+
 def _samples_of_a_slot(launch: Launch) -> int:
     _, slots = launch[0]
     return len(slots[0].indices)
 
 
-def _row(gradients: np.ndarray, lane: int) -> np.ndarray:
-    """Return a read-only row (d,). A view would keep all K rows alive, and new memory takes longer to get."""
-    return gradients[lane] if len(gradients) == 1 else np.frombuffer(gradients[lane].tobytes(), np.float32)
+def _rows(gradients: np.ndarray, slots: list[Slot]) -> dict[int, np.ndarray]:
+    """Return the slots' read-only rows (d,) by lane. A view would keep all K rows alive."""
+    if len(gradients) == 1:
+        return {0: gradients[0]}
+    return {slot.lane: np.frombuffer(gradients[slot.lane].tobytes(), np.float32) for slot in slots}
 
 
 def shake(params: np.ndarray, scale: float | None, rng: np.random.Generator) -> np.ndarray:

@@ -25,7 +25,7 @@ from simdfl.learning.portable import autodiff
 from simdfl.learning.portable.compiling import Program
 
 
-def kernel(function: Callable[..., Any], static: tuple[int, ...] = ()) -> Any:
+def kernel(function: Callable[..., Any], static: tuple[int, ...] = (), **options: Any) -> Any:
     """Compile a function of a model and of arrays; with a float32 model, its products are float32 everywhere."""
 
     @wraps(function)
@@ -33,7 +33,7 @@ def kernel(function: Callable[..., Any], static: tuple[int, ...] = ()) -> Any:
         with full_precision() if model.precision == "float32" else nullcontext():
             return function(model, *arrays, **more)
 
-    return jax.jit(traced, static_argnums=static)
+    return jax.jit(traced, static_argnums=static, **options)
 
 
 def inference(function: Callable[..., Any]) -> Any:

@@ -37,6 +37,7 @@ from simdfl.learning.engine.local_steps import (
 )
 from simdfl.learning.engine.states import OwnStates, SharedStates, Vector
 from simdfl.learning.engine.threads import for_any_thread, local, operation_threads, stop_if_cancelled
+from simdfl.learning.engine.wide_lanes import WideLanes, is_wide
 from simdfl.learning.model import Model
 from simdfl.learning.portable.compiling import portable
 
@@ -115,6 +116,7 @@ class Lanes:
         self._widest = widest
         self._data = Vector(dataset.x_train)
         self._models: dict[int, Model] = {}
+        self._wide = WideLanes()
 
     def deal(self, slots: Iterable[Slot]) -> Iterator[tuple[int, list[Slot]]]:
         """Yield (device, slots of different lanes): round-robin, or on the device that holds their parameters."""
@@ -129,11 +131,11 @@ class Lanes:
         for turn in range(max(map(len, chunks.values()), default=0)):
             yield from ((place, mine[turn]) for place, mine in chunks.items() if turn < len(mine))
 
-    def launch(self, model: Model, slots: Sequence[Slot], place: int) -> tuple[Array, Array]:
+    def launch(self, model: Model, slots: Sequence[Slot], place: int) -> tuple[Array, Any]:
         """Begin to compute losses (K,) and gradients (K, d) of slots in different lanes, on a device by number.
 
         Free lanes repeat the first slot's parameters on sample 0. A slot that passes over all its samples comes
-        alone, and its results have no axis of lanes.
+        alone, and its results have no axis of lanes. A wide model's gradients come as a dict by lane.
         """
         model = local(self._placed(model, place))
         with fixed_generator(model):
@@ -180,7 +182,11 @@ class Lanes:
             return kernels.given_gradients(model, params, self._fill(model, slots), labels, keys)
         data = self._records(place)
         if isinstance(self._states, SharedStates):
-            return kernels.shared_gradients(model, self._vector(slots[0], place), data, indices, labels, keys)
+            common = self._vector(slots[0], place)
+            if is_wide(model) and len(self._devices) == 1:  # it waits for the result, while others would idle
+                occupied = [slot.lane for slot in slots]
+                return self._wide.gradients(model, common, data, (indices, labels, keys), occupied)
+            return kernels.shared_gradients(model, common, data, indices, labels, keys)
         own = self._states.rows(place, [_row(slot) for slot in filled])
         return kernels.own_gradients(model, own, data, indices, labels, keys)
 

@@ -18,7 +18,7 @@ import jax.numpy as jnp
 import numpy as np
 import optax
 
-from simdfl.crypto.encoding import canonical_float32
+from simdfl.crypto.encoding import canonical_values
 from simdfl.errors import UserError, unknown_name
 from simdfl.learning.model import Model
 from simdfl.learning.optimisation.own_optimisers import cannot_step, fitted
@@ -76,7 +76,11 @@ class Optimiser:
 
     def state_bytes(self, state: OptState) -> bytes:
         """Return the canonical bytes of a state: magic, then per array its type, length and content."""
-        return STATE_MAGIC + b"".join(encode_leaf(leaf) for leaf in jax.tree.leaves(state))
+        return b"".join(self.state_pieces(state))
+
+    def state_pieces(self, state: OptState) -> list[bytes | memoryview]:
+        """Return these bytes in pieces, of which the long ones are views of the arrays."""
+        return [STATE_MAGIC, *(piece for leaf in jax.tree.leaves(state) for piece in _leaf_pieces(leaf))]
 
 
 def _make_step(optimiser: Optimiser, params: Any, state: OptState, gradient: Any) -> tuple[Any, OptState]:
@@ -91,12 +95,16 @@ _begin_portably = portable(lambda optimiser, params: optimiser.rule.init(params)
 
 def encode_leaf(leaf: jax.Array) -> bytes:
     """Return the canonical bytes of one array of a state: its type, length and content."""
+    return b"".join(_leaf_pieces(leaf))
+
+
+def _leaf_pieces(leaf: jax.Array) -> tuple[bytes, bytes | memoryview]:
     is_key = isinstance(leaf, jax.Array) and jax.dtypes.issubdtype(leaf.dtype, jax.dtypes.prng_key)
     array = np.asarray(jax.random.key_data(leaf) if is_key else leaf)
     kind = array.dtype.newbyteorder("<")
     is_canonical = array.dtype == np.float32 and np.isfinite(array).all()  # some begin with an infinite bound
-    content = canonical_float32(array) if is_canonical else array.astype(kind).tobytes()
-    return struct.pack("<cBQ", kind.kind.encode(), kind.itemsize, array.size) + content
+    content = canonical_values(array).data if is_canonical else array.astype(kind).tobytes()
+    return struct.pack("<cBQ", kind.kind.encode(), kind.itemsize, array.size), content
 
 
 @cache

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
@@ -22,7 +23,7 @@ from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS
 from simdfl.learning.engine.peer_state import Carried
 from simdfl.learning.poison import Poison
-from simdfl.learning.sampling import batch_seed
+from simdfl.learning.sampling import BatchSeed, batch_seed
 from simdfl.peers.counters import Counters
 from simdfl.peers.peer import Messenger
 from simdfl.protocols.training import ModelState, Training
@@ -35,6 +36,9 @@ from simdfl.support.memo import Memo
 from simdfl.support.side_by_side import side_by_side, useful_threads
 from simdfl.support.store import NOTHING, Nothing
 from simdfl.trace import Tracer
+
+SHELVED_BYTES = 2**20
+"""Valid gradients of at least this size are freed after the next step, and computed again on demand."""
 
 
 @dataclass(eq=False)
@@ -57,6 +61,17 @@ class Gradient:
     sketch: bytes = field(default=b"", init=False, repr=False)
     """The first sketch, cached by :meth:`Job.bind_sketch`."""
     _roots: dict[tuple[bytes, int, int], bytes] = field(default_factory=dict, init=False, repr=False)
+
+    def shelve(self, make_again: Callable[[], bytes]) -> None:
+        """Free the message; its sizes and commitments stay, and `make_again` gives it to a later reader."""
+        self.__dict__.update(lengths=self.lengths, values=None, _make_again=make_again)
+        self.__dict__.pop("content", None)
+
+    def __getattr__(self, name: str) -> Any:
+        if name != "content":
+            raise AttributeError(name)
+        self.content = self._make_again()
+        return self.content
 
     @property
     def parts(self) -> list[bytes]:
@@ -138,6 +153,9 @@ class Job:
     _bound: dict[tuple[int, bytes, int], tuple[np.ndarray, Gradient]] = field(
         default_factory=dict, init=False, repr=False
     )
+    _unshelved: deque[tuple[int, Gradient, Callable[[], bytes]]] = field(
+        default_factory=deque, init=False, repr=False
+    )
     sums: Memo = field(default_factory=lambda: Memo(8), repr=False)
     counters: dict[int, Counters] = field(default_factory=dict, repr=False)
 
@@ -178,11 +196,6 @@ class Job:
             gradient.values = self.training.packing.unpack(gradient.content)
             gradient.values.flags.writeable = False
         return gradient.values
-
-    @cached_property
-    def _rows(self) -> np.ndarray:
-        """Reused buffer (n, d) for the gradients of a step: allocating it takes longer than filling it."""
-        return np.empty((self.terms.n_peers, self.training.n_parameters), dtype=np.float32)
 
     @cached_property
     def _gradients(self) -> Memo:
@@ -244,12 +257,31 @@ class Job:
             else:
                 update = self.gradient(record, peer, device, lot=lot)
             if (ahead := self._bound.get((record.step, record.randomness, peer))) and same_bits(ahead[0], update):
-                return ahead[1], b""
-            gradient, residual = self.pack(update, left_out)
-            return self.bind_sketch(gradient, record.randomness), residual
+                gradient, residual = ahead[1], b""
+            else:
+                gradient, residual = self.pack(update, left_out)
+                gradient = self.bind_sketch(gradient, record.randomness)
+            self._shelve_later(gradient, state, seed)
+            return gradient, residual
 
         kind = b"" if device is None else self.arithmetic.device_key(device)
         return self._gradients.get((state.digest, seed, kind, left_out), compute)
+
+    def _shelve_later(self, gradient: Gradient, state: ModelState, seed: BatchSeed) -> None:
+        """Note a valid gradient of a large model, and free those that only a lagging peer would still read.
+
+        Peers keep all gradients of the dispute window, which would take most of a simulation's memory.
+        """
+        training = self.training
+        is_repeatable = isinstance(self.arithmetic, Exact) and not training.keeps_peer_state
+        if not (is_repeatable and training.shares_batches and len(gradient.content) >= SHELVED_BYTES):
+            return
+        self._unshelved.append(
+            (seed.step, gradient, lambda: self.pack(training.gradient(state, seed))[0].content)
+        )
+        while self._unshelved[0][0] < seed.step - 1:
+            _, old, make_again = self._unshelved.popleft()
+            old.shelve(make_again)
 
     def replay(self, record: StepRecord, peer: int, before: Carried) -> tuple[Gradient, Carried]:
         """Return the message of `peer` in a step that builds on `before`, and what it carries on."""
@@ -327,9 +359,7 @@ class Job:
     ) -> tuple[np.ndarray, bytes, np.ndarray]:
         @cache
         def clip() -> tuple[np.ndarray, np.ndarray]:
-            rows = self._rows[: len(gradients)]
-            np.stack([self.values(gradient) for gradient in gradients], out=rows)
-            return clip_with_shares(rows, self.clip_radius)
+            return clip_with_shares([self.values(gradient) for gradient in gradients], self.clip_radius)
 
         values = np.frombuffer(self.store.get("aggregate", roots, lambda: clip()[0].tobytes()), dtype=np.float32)
         shares = np.frombuffer(self.store.get("shares", roots, lambda: clip()[1].tobytes()))

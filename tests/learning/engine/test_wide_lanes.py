@@ -1,0 +1,91 @@
+"""Large models are computed and kept without fresh memory, and give the same bits."""
+
+import ctypes
+
+import numpy as np
+import pytest
+
+from simdfl.aggregation.same_bits import FEW_ROWS, clip_with_shares
+from simdfl.learning.engine import wide_lanes
+from simdfl.protocols.verified import job
+from simdfl.support import allocator
+from tests.support.small_runs import PARTITIONED, build_small, run_small
+
+MODELS = [
+    "{name: mlp, params: {hidden: [48, 40]}}",
+    pytest.param("{name: mlp, params: {hidden: [48], activation: tanh}}", marks=pytest.mark.slow),
+    pytest.param("{name: cnn, params: {lanes: 4}}", marks=pytest.mark.slow),
+]
+
+
+def states(result):
+    return [row["state"] for row in result.steps]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("model", MODELS)
+def test_reused_buffers_give_the_same_weights(model, monkeypatch):
+    changes = f"learning.model={model}", "peers.count=20", "protocol.steps=3"
+    usual = run_small(*changes)[1]
+    monkeypatch.setattr(wide_lanes, "USUAL_BYTES", 0)
+    world, result = run_small(*changes)
+    assert wide_lanes.is_wide(world.training.engine.model)
+    assert states(result) == states(usual)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("exchange", [(), (PARTITIONED,)], ids=["whole", "partitioned"])
+def test_old_gradients_are_freed_and_come_back_for_a_late_reader(exchange, monkeypatch):
+    changes = *exchange, "faults=[{name: crash, peers: [1], start_step: 2, params: {return_after_s: 130}}]"
+    usual_world, usual = run_small(*changes)
+    monkeypatch.setattr(job, "SHELVED_BYTES", 0)
+    world, result = run_small(*changes)
+    assert result.steps == usual.steps
+    for step, old in world.peers[0].own_gradients.items():
+        assert ("content" in vars(old)) == (step >= 6)
+        assert old.parts == usual_world.peers[0].own_gradients[step].parts
+
+
+def test_weights_that_their_owner_changes_later_stay_as_they_were_registered():
+    engine = build_small().training.engine
+    weights = np.ones(engine.model.n_parameters, np.float32)
+    view = weights[:]
+    view.flags.writeable = False
+    handle = engine.put(view)
+    weights[0] = 2
+    assert (engine.weights(handle) == 1).all()
+
+
+@pytest.mark.parametrize("count", [3, FEW_ROWS, FEW_ROWS + 1])
+def test_separate_rows_are_clipped_like_a_matrix_and_stay_unchanged(count):
+    rows = np.random.default_rng(count).standard_normal((count, 100_003), np.float32)
+    before = rows.copy()
+    for found, expected in zip(clip_with_shares(list(rows), 50.0), clip_with_shares(rows, 50.0)):
+        assert np.array_equal(found, expected)
+    assert np.array_equal(rows, before)
+
+
+class Library:
+    def __init__(self):
+        self.options = {}
+
+    def mallopt(self, option, value):
+        self.options[option] = value
+
+    def malloc_trim(self, pad):
+        pass
+
+
+def test_the_allocator_is_set_for_a_run_alone_and_not_against_its_user(monkeypatch):
+    library = Library()
+    monkeypatch.setattr(ctypes, "CDLL", lambda name: library)
+    monkeypatch.setattr(allocator.platform, "libc_ver", lambda: ("glibc", "2.36"))
+    monkeypatch.setattr(allocator.os, "environ", {})
+    with pytest.raises(KeyboardInterrupt), allocator.reusing_blocks(10**8):  # noqa: PT012
+        assert library.options[allocator.M_MMAP_THRESHOLD] == 10**8
+        raise KeyboardInterrupt
+    assert library.options == {allocator.M_MMAP_THRESHOLD: 2**25, allocator.M_TRIM_THRESHOLD: 2**26}
+    library.options.clear()
+    allocator.os.environ["MALLOC_TRIM_THRESHOLD_"] = "0"
+    with allocator.reusing_blocks(10**8):
+        assert not library.options

@@ -68,13 +68,20 @@ def _rows(given: Any, value: str) -> list[dict[Any, Any]]:
     if all(isinstance(one, Mapping) for one in given):
         return list(map(dict, given))
     is_square = all(len(one) == len(given) and not isinstance(next(iter(one)), str) for one in given)
-    is_matrix = is_square and not (len(given) <= 3 and could_be_links(list(map(list, given))))
+    is_matrix = is_square and not (len(given) <= 3 and _are_links(list(map(list, given)), value))
     if is_matrix or any(len(one) not in (2, 3) for one in given):
         return []
     thirds = [third for one in given for third in list(one)[2:]]
     if any(isinstance(third, (list, tuple)) for third in thirds):  # a matrix or three links, and no link's value
         return []
     return [row(*one) for one in given]
+
+
+def _are_links(square: list[list[Any]], value: str) -> bool:
+    """Return whether a square lists links. Unlike a graph, a table of latencies needs all pairs of its sites."""
+    if not could_be_links(square):
+        return False
+    return value == "weight" or len(square) == len({end for row in square for end in row[:2]}) == 3
 
 
 def _has_empty_diagonal(rows: Any) -> bool:

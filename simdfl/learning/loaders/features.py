@@ -147,7 +147,7 @@ def _without_masks_and_dates(frame: pd.DataFrame, chosen: Collection[str]) -> pd
     bits = [name for name in lengths if len(lengths) > 1 and all(map(_are_bits, frame[name]))]
     masked = {length for name, length in lengths.items() if name not in bits}
     masks = [name for name in bits if lengths[name] in masked and name not in chosen]
-    dates = [name for name in frame if frame[name].dtype.kind == "M" and name not in chosen]
+    dates = [name for name in frame if _holds_dates(frame[name]) and name not in chosen]
     if dates and len(dates) == len(frame.columns):
         notify(f"{WHERE}: there are only the dates in {listed(dates)} to learn from.", "masks_or_dates", WHERE)
         return frame
@@ -156,6 +156,10 @@ def _without_masks_and_dates(frame: pd.DataFrame, chosen: Collection[str]) -> pd
             sentence = f"{WHERE}: the {kind} in {listed(names)} do not reach the model; {LIST_THEM}."
             notify(sentence, "masks_or_dates", WHERE)
     return frame.drop(columns=[*masks, *dates]) if masks or dates else frame
+
+
+def _holds_dates(column: pd.Series) -> bool:
+    return column.dtype.kind == "M" or pd.api.types.infer_dtype(column) in ("date", "datetime", "period")
 
 
 def _are_bits(cell: Any) -> bool:

@@ -130,6 +130,12 @@ def test_dates_are_features_only_on_request(zone):
         assert task(rows)[0].input_shape == (3,)
 
 
+@pytest.mark.parametrize("form", [lambda days: days.date, lambda days: days.to_period("D")])
+def test_dates_that_repeat_are_no_categories(form):
+    data, _, _, said = task(table([0, 1], when=form(pd.date_range("2020", periods=6).repeat(10))))
+    assert (data.feature_names, "when" in said["masks_or_dates"]) == (("a", "b"), True)
+
+
 def test_masks_are_told_by_their_values_and_other_arrays_are_joined_with_a_notice():
     tokens = np.random.default_rng(0).integers(9, size=(60, 4))
     rows = pd.DataFrame({"m": list(tokens > 3), "ids": list(tokens), "t": list(0 * tokens), "label": Y % 2})

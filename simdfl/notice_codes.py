@@ -75,6 +75,7 @@ _PARTITIONS = {
 }
 
 _TRAINING = {
+    "clients_optimiser": "The local steps' optimiser object also stands as the outer one, and is not used there.",
     "cost_profile": "Sizes and durations are those of a nominal model, while a small stand-in learns.",
     "default_local_optimiser": "Local steps use their default optimiser, not `learning.optimiser`.",
     "default_outer_rate": "With local steps, the default rate of the outer optimiser shrinks each update.",
@@ -89,7 +90,7 @@ _TRAINING = {
     "optimiser_without_model": "An optimiser was given no model, and takes the whole vector for one layer.",
     "outputs_are_probabilities": "The model's outputs stay from 0 to 1, and are taken for logits.",
     "random_in_evaluation": "A torch module draws random numbers in evaluation too.",
-    "schedule_ends_early": "The first half of the run has over 97 % of the sum of a schedule's rates.",
+    "schedule_ends_early": "A schedule leaves little to learn with after the run's first half or quarter.",
     "scheduler_missing": "A torch optimiser has a scheduler, and the scenario has no schedule.",
     "softmax_twice": "The model ends in a softmax, and the loss applies another.",
     "trained_in_evaluation_mode": "A part of a torch module is trained, but stays in evaluation mode.",

@@ -459,6 +459,17 @@ CORRECTIONS: tuple[Correction, ...] = (
     ),
     Correction(
         AS_IN_SCRIPTS,
+        "the optimiser object of local steps, and its scheduler, do not act as the outer ones",
+        lambda scenario: (
+            (rounds := scenario.learning.local_steps) is not None
+            and (
+                rounds.optimiser.learning_rate == scenario.learning.optimiser.learning_rate
+                or scenario.learning.optimiser.schedule.name == "table"
+            )
+        ),
+    ),
+    Correction(
+        AS_IN_SCRIPTS,
         "local epochs leave out the short last batch if a DataLoader does",
         lambda scenario: (
             bool(getattr(scenario.learning.local_steps, "epochs", None)) and ":" in scenario.learning.dataset.name

@@ -215,8 +215,8 @@ def _validate(tree: Tree, notices: list[Notice]) -> Scenario:
     tidy_or_refuse(tree)
     find_files(tree)
     seal_samples(tree.value)
-    notices += check_optimiser_objects(tree)
     plain = written_out(tree, notices)
+    notices += check_optimiser_objects(tree, plain)
     notices += write_out_recipe(plain)
     try:
         return with_regression_rate(Scenario.model_validate(with_own_peers(plain)))

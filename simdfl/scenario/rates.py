@@ -12,7 +12,7 @@ from simdfl.plugins.registry import is_own
 from simdfl.scenario.schema import Scenario
 
 OUTER, LOCAL = "learning.optimiser", "learning.local_steps.optimiser"
-ADAPTIVE = re.compile(r"adam|adagrad|adabelief|yogi|rmsprop|lion", re.IGNORECASE)
+ADAPTIVE = re.compile(r"adam|adagrad|adabelief|adan|amsgrad|lamb$|yogi|rmsprop|lion", re.IGNORECASE)
 """Optimisers that move each weight by about their rate, whatever the size of the gradient."""
 ADAM_RATE, SGD_RATE = 0.001, 0.05
 """The default of Adam in torch and in its paper, and the rate from which on one was chosen for SGD."""

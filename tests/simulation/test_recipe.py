@@ -37,6 +37,7 @@ def doubts(scenario):
     ("key", "optimiser", "is_usable"),
     [
         *[(OUTER, {"name": name}, False) for name in ("fedadam", "fedyogi", "fedadagrad", "adam", "optax:yogi")],
+        *[(OUTER, {"name": f"optax:{name}"}, False) for name in ("adan", "amsgrad", "lamb")],
         (OUTER, {"name": "fedadam", "learning_rate": 0.1}, True),
         (OUTER, {"learning_rate": 0.05}, False),
         (OUTER, {"name": "momentum", "learning_rate": 0.4}, True),
@@ -58,6 +59,10 @@ def test_a_rate_must_suit_its_optimiser_and_its_role(key, optimiser, is_usable):
         ({"name": "step", "params": {"every": 1, "factor": 0.9}}, True),
         ({"name": "cosine", "params": {"steps": 30}}, True),
         (lambda step, initial: initial * 0.7**step, True),
+        ({"name": "milestones", "params": {"at": [6, 12]}}, True),
+        ({"name": "milestones", "params": {"at": [30]}}, True),
+        ({"name": "milestones", "params": {"at": [30], "factor": 0.5}}, False),
+        ({"name": "milestones", "params": {"at": [100]}}, False),
         ({"name": "milestones", "params": {"at": [100, 200]}}, False),
         ({"name": "cosine"}, False),
         (lambda step, initial: initial / (step + 1), False),

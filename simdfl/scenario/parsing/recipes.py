@@ -113,26 +113,41 @@ def _source(tree: Tree, path: Path) -> Any:
     return name.source if isinstance(name, NameRead) else None
 
 
-def _refuse_shared_optimiser(tree: Tree) -> None:
-    def objects(path: Path) -> set[int]:
-        schedule = _target(value_at(tree.value, (*path, "schedule", "name")))
-        scheduled = schedule.optimizer if torch_recipes.is_scheduler(schedule) else None
-        return {id(one) for one in (_source(tree, path), scheduled) if one is not None}
+def _scheduled(tree: Tree, path: Path) -> Any:
+    """Return the optimiser object of the scheduler at `path`, or None."""
+    schedule = _target(value_at(tree.value, (*path, "schedule", "name")))
+    return schedule.optimizer if torch_recipes.is_scheduler(schedule) else None
 
-    if objects(OUTER) & objects(LOCAL):
-        raise UserError(
-            f"{_place(tree, OUTER)}: applies each round's update, but it or its schedule has the optimiser of "
-            f"the local steps; give the clients' scheduler as {dotted(LOCAL)}.schedule, and for FedAvg set "
-            f"{dotted(OUTER)}: {{name: sgd, learning_rate: 1}}"
+
+def _keep_for_clients(tree: Tree, plain: Tree, clients: Any) -> None:
+    """Take from the outer optimiser what the `clients`' object has brought; their scheduler becomes theirs."""
+    outer = value_at(plain.value, OUTER)
+    if _scheduled(tree, OUTER) is clients:
+        value_at(plain.value, LOCAL).setdefault("schedule", outer.pop("schedule"))
+    if _source(tree, OUTER) is clients:
+        outer |= {"name": "sgd", "params": {}, "decay_groups": []}
+    if outer.get("name") == "sgd" and outer.get("learning_rate") == torch_recipes.first_rate(clients):
+        outer["learning_rate"] = 1.0
+
+
+def check_optimiser_objects(tree: Tree, plain: Tree) -> Iterator[Notice]:
+    """Keep the clients' optimiser from the server in `plain`, and yield what a script may do with one unstated.
+
+    `plain` is the written-out `tree`, in which names no longer know their objects.
+    """
+    clients = _source(tree, LOCAL) or _scheduled(tree, LOCAL)
+    is_shared = clients is not None and clients in (_source(tree, OUTER), _scheduled(tree, OUTER))
+    if is_shared:
+        _keep_for_clients(tree, plain, clients)
+        yield Notice(
+            f"{dotted(OUTER)} applies each round's update, so the clients' optimiser and its scheduler count "
+            f"only under {dotted(LOCAL)}; for FedAvg, state {dotted(OUTER)}: {{name: sgd, learning_rate: 1}}.",
+            "clients_optimiser",
+            dotted(OUTER),
         )
-
-
-def check_optimiser_objects(tree: Tree) -> Iterator[Notice]:
-    """Refuse the clients' optimiser as the server's, and yield what a script may do with one unstated."""
-    _refuse_shared_optimiser(tree)
-    for path in OPTIMISERS:
+    for path in [LOCAL] if is_shared else OPTIMISERS:
         source, key = _source(tree, path), dotted((*path, "schedule"))
-        if source and "initial_lr" in source.param_groups[0] and not value_at(tree.value, (*path, "schedule")):
+        if source and "initial_lr" in source.param_groups[0] and not value_at(plain.value, (*path, "schedule")):
             yield Notice(
                 f"{dotted(path)} has a scheduler that was not given, so its rate stays constant; give that as "
                 f"{key}, or state constant there.",

@@ -21,6 +21,8 @@ MOST_RATES = 200
 EARLY_SHARE = 0.97
 """Learning ends early if the first half of a run has this share of the sum of its rates. Tenfold decays after
 each third of a run give 95 %."""
+LOW_SHARE = 0.11
+"""It also does if the rate rests at a tenth of its peak, or less, from the run's first quarter on."""
 
 
 def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
@@ -38,11 +40,13 @@ def early_ends(scenario: Scenario) -> Iterator[Notice]:
     for key, optimiser in optimisers_of(scenario).items():
         rates = _rates(key, optimiser, steps)
         first_half = sum(rates[: (len(rates) + 1) // 2])
-        if len(rates) > 3 and first_half > EARLY_SHARE * sum(rates):
+        later = set(rates[len(rates) // 4 :])
+        rests_low = len(later) == 1 and rates[-1] < LOW_SHARE * max(rates)
+        if len(rates) > 3 and (rests_low or first_half > EARLY_SHARE * sum(rates)):
             yield Notice(
-                f"{key}.schedule ends learning early: the first half of the run has "
-                f"{first_half / sum(rates):.1%} of the sum of its rates. It counts the {steps:,} steps of the "
-                "protocol, and neither epochs nor local steps; stretch it to these.",
+                f"{key}.schedule ends learning early: halfway through the run, the rate is "
+                f"{rates[len(rates) // 2]:.3g}, after a peak of {max(rates):.3g}. It counts the {steps:,} steps "
+                "of the protocol, and neither epochs nor local steps; stretch it to these.",
                 "schedule_ends_early",
                 f"{key}.schedule",
             )

@@ -21,10 +21,11 @@ from simdfl.notices import RECIPE_CHECKS
 from simdfl.rng import Rng
 from simdfl.scenario import loads, show
 from simdfl.scenario.from_python import load_given, plan_given
+from simdfl.simulation.analysis.recipe import _rates
 from simdfl.simulation.build import build
 
 PAGE = Path(simdfl.__file__).parents[1] / "docs/extend/recipes.md"
-OF_RECIPES = {*RECIPE_CHECKS, "moments_kept", "scheduler_missing"}
+OF_RECIPES = {*RECIPE_CHECKS, "clients_optimiser", "moments_kept", "scheduler_missing"}
 AVERAGE = {"name": "sgd", "learning_rate": 1.0}
 X = torch.tensor(np.random.default_rng(0).normal(size=(40, 4)), dtype=torch.float32)
 Y = torch.arange(40) % 3
@@ -154,16 +155,31 @@ def test_groups_of_another_instance_are_found_by_shape_and_survive_a_file():
         build(scenario)  # whose model has no such tensors
 
 
-def test_the_clients_optimiser_never_becomes_the_servers():
+@pytest.mark.filterwarnings("ignore:learning.optimiser applies")  # as a sweep says it
+@pytest.mark.parametrize("under", ["learning.optimiser", "learning.optimiser.schedule"])
+def test_the_clients_optimiser_never_becomes_the_servers(under):
+    optimiser = optim.SGD(network().parameters(), 0.05, momentum=0.9, weight_decay=0.1)
+    is_scheduled = under.endswith("schedule")
+    outer = {under: schedulers.StepLR(optimiser, 2) if is_scheduled else optimiser, "protocol.steps": 3}
+    rounds = {"learning.local_steps": {"count": 2, "optimiser": optimiser, "moments": "reset"}}
+    ways = [("fedavg", rounds | outer), (rounds, outer), (outer, rounds)]
+    read = [load_given(base, changes, None, ()) for base, changes in ways]
+    for one in read:
+        assert OF_RECIPES & {notice.code for notice in one.notices} == {"clients_optimiser"}
+    plan = plan_given(rounds | outer, {"name": "x", "grid": {"peers.count": [8, 9]}})
+    for one in [*read, *plan.runs]:
+        server, client = one.scenario.learning.optimiser, one.scenario.learning.local_steps.optimiser
+        assert (server.name, server.params, _rates("", server, 3)) == ("sgd", {}, [1])
+        assert client.params["momentum"] == 0.9
+        assert _rates("", client, 3) == pytest.approx([0.05, 0.05, 0.005] if is_scheduled else [0.05])
+
+
+@pytest.mark.parametrize("server", [{"name": "fedadam", "learning_rate": 0.05}, AVERAGE | {"learning_rate": 0.7}])
+def test_a_server_that_is_stated_beside_the_clients_scheduler_stays(server):
     optimiser = optim.SGD(network().parameters(), 0.05)
-    scheduler = schedulers.StepLR(optimiser, 2)
-    rounds = {"learning.local_steps": {"epochs": 1, "optimiser": optimiser}}
-    for outer in ({"learning.optimiser": optimiser}, {"learning.optimiser.schedule": scheduler}):
-        for base, changes in [("fedavg", rounds | outer), (rounds, outer), (outer, rounds)]:
-            with pytest.raises(UserError, match=r"local_steps\.optimiser\.schedule"):
-                load_given(base, changes, None, ())
-        with pytest.raises(UserError, match=r"local_steps\.optimiser\.schedule"):
-            plan_given(rounds | outer, {"name": "x", "grid": {"protocol.steps": [2, 3]}})
+    outer = server | {"schedule": schedulers.StepLR(optimiser, 2)}
+    read = loaded({"local_steps": {"count": 2, "optimiser": optimiser}, "optimiser": outer}).scenario.learning
+    assert (read.optimiser.name, _rates("", read.optimiser, 6)) == (server["name"], [server["learning_rate"]])
 
 
 def test_what_a_script_does_beside_its_optimiser_is_asked_for():

@@ -126,8 +126,8 @@ def optimiser_settings(where: str, optimiser: Any, model: Any = None) -> Setting
         raise UserError(f"{where}: this {kind} has made steps, and its moments are not read; give a new one")
     if optimiser._optimizer_step_pre_hooks or optimiser._optimizer_step_post_hooks:
         raise UserError(
-            f"{where}: this {kind} has a hook on its step, which would not run; remove it, or give an optax "
-            "transformation"
+            f"{where}: this {kind} has a hook on its step, which would not run; remove it, or give a function "
+            "that returns an optax transformation"
         )
     options = _shared_options(where, optimiser)
     del options["lr"]
@@ -143,8 +143,8 @@ def optimiser_settings(where: str, optimiser: Any, model: Any = None) -> Setting
     for option, value in options.items():
         if value:
             raise UserError(
-                f"{where}: {kind} has {option}={value!r}, which {name} lacks; leave it out, or give an optax "
-                "transformation"
+                f"{where}: {kind} has {option}={value!r}, which {name} lacks; leave it out, or give a "
+                "function that returns an optax transformation"
             )
     groups = _decay_groups(where, optimiser, model, decay)
     return {"name": name, "learning_rate": first_rate(optimiser), "params": params, "decay_groups": groups}
@@ -184,7 +184,7 @@ def _shared_options(where: str, optimiser: Any) -> Settings:
             if first.get(option) != other.get(option):
                 raise UserError(
                     f"{where}: the parameter groups differ in {option}, and only their weight_decay may; use "
-                    "one value, or an optax transformation with masks"
+                    "one value, or a function that returns an optax transformation with masks"
                 )
     return first
 

@@ -13,6 +13,7 @@ from simdfl.errors import UserError
 from simdfl.learning.sampling import Batching
 from simdfl.notices import RECIPE_CHECKS
 from simdfl.results.text.recipe_sheet import recipe_sheet
+from simdfl.scenario import load
 from simdfl.scenario.from_python import load_given
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.rates import unusable_rates
@@ -20,6 +21,7 @@ from simdfl.scenario.sweeps.points import load_plan
 from simdfl.simulation.analysis.data_overview import overview_of
 from simdfl.simulation.analysis.recipe import early_ends
 from simdfl.simulation.build import build
+from simdfl.studies.matrix import all_cells
 
 OUTER, LOCAL = "learning.optimiser", "learning.local_steps.optimiser"
 
@@ -91,6 +93,15 @@ def test_no_shipped_scenario_and_no_scenario_of_the_manual_has_a_doubtful_rate()
 @pytest.mark.parametrize("name", sorted(file.stem for file in (SHIPPED / "sweeps").glob("*.yaml")))
 def test_no_shipped_sweep_has_a_doubtful_rate(name):
     assert not [doubt for run in load_plan(name).runs for doubt in doubts(run.scenario)]
+
+
+@pytest.mark.slow
+def test_no_setting_of_the_matrix_has_an_unusable_rate_or_schedule():
+    keys = ("learning", "protocol.name", "protocol.steps")
+    recipes = {tuple(change for change in cell.overrides if change.startswith(keys)) for cell in all_cells()}
+    assert len(recipes) > 5
+    codes = {code for changes in recipes for code, _ in doubts(load("matrix", changes).scenario)}
+    assert codes <= {"default_outer_rate"}  # cells with local steps keep the base's optimiser
 
 
 def test_the_recipe_has_roles_rates_epochs_and_moments():

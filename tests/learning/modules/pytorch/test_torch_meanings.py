@@ -8,12 +8,14 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
+import simdfl
 from simdfl.errors import UserError
 from simdfl.learning.engine import kernels, native
 from simdfl.learning.engine.calibration import for_inference
 from simdfl.learning.engine.evaluation import accuracy_and_loss, in_pieces
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
+from simdfl.protocols.node import Node
 from simdfl.releases.revisions import PROGRESS, following
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
@@ -88,6 +90,32 @@ def test_ignored_positions_count_as_in_torch(options):
     assert np.asarray(kernels.hits(model, params, x, data.y_test)) == pytest.approx(
         right.sum(1) / (y >= 0).sum(1)
     )
+
+
+class Alone(Node):
+    def run(self):
+        w = self.descend(self.initial_weights, (yield from self.gradient(self.initial_weights)))
+        self.finish(w)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("is_private", [False, True])
+def test_ignored_positions_count_in_no_gradient_of_a_node_or_a_private_sample(is_private, monkeypatch):
+    monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)
+    x, y = np.random.default_rng(0).random((8, 5, 4), np.float32), np.arange(40).reshape(8, 5) % 3
+    y[:4, 1:] = -100
+    module = nn.Linear(4, 3)
+    learning = {"model": module, "dataset": (x, y, x, y), "batch_size": "full"}
+    learning["optimiser"] = {"name": "sgd", "learning_rate": 1.0}
+    if is_private:
+        privacy = {"data": "private", "dp": {"unit": "sample", "noise_multiplier": 1e-6, "clip": 10.0}}
+        learning |= {"partition": "iid", "batch_size": 4, "privacy": privacy}
+    protocol = {"name": "parameter_server" if is_private else Alone, "steps": 1}
+    run = simdfl.simulate({"protocol": protocol, "learning": learning, "peers.count": 2, "topology": "complete"})
+    each = F.cross_entropy(module(torch.tensor(x)).transpose(1, 2), torch.tensor(y), reduction="none")
+    counted = torch.tensor(y >= 0)
+    (torch.mean(each.sum(1) / counted.sum(1)) if is_private else each.sum() / counted.sum()).backward()
+    torch.testing.assert_close(run.weights.weight, module.weight - module.weight.grad, atol=2e-5, rtol=0)
 
 
 class Normed(nn.Module):

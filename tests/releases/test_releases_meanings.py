@@ -17,9 +17,12 @@ BASE = {"protocol": {"name": "parameter_server"}, "learning": {"local_steps": {"
 
 def test_only_a_file_of_an_earlier_release_reads_reset_as_the_default():
     today = show(loads(yaml.safe_dump(BASE | {"name": "x"})).scenario)
-    earlier = "".join(
-        line for line in today.splitlines(True) if "proximal" not in line and " epochs:" not in line
-    )
+    settings = yaml.safe_load(today)
+    rounds = settings["learning"]["local_steps"]
+    settings["learning"]["local_steps"] = {
+        key: rounds[key] for key in ("count", "optimiser", "stretches", "moments")
+    }
+    earlier = yaml.safe_dump(settings)
     read = loads(today), loads(earlier), loads(earlier, overrides=["learning.local_steps.moments=reset"])
     assert [one.scenario.learning.local_steps.moments for one in read] == ["reset", "auto", "reset"]
     assert [len(one.notices) for one in read] == [0, 1, 0]

@@ -115,7 +115,7 @@ class Training:
 
     def _state(self, params: np.ndarray, opt_state: Any) -> ModelState:
         params.flags.writeable = False  # all peers share them
-        handle = self.engine.put(params)
+        handle = self.engine.put(params, is_frozen=True)
         name = digest_of_pieces(
             "simdfl/state", [canonical_values(params).data], self.optimiser.state_pieces(opt_state)
         )

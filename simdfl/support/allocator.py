@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3
+VARIABLES = ("MALLOC_MMAP_THRESHOLD_", "MALLOC_MMAP_MAX_", "MALLOC_TRIM_THRESHOLD_", "GLIBC_TUNABLES")
 SMALL_BYTES = 128 * 2**10
 """glibc always reuses blocks up to this size."""
 USUAL_BYTES = 32 * 2**20
@@ -24,11 +25,12 @@ MOST_BYTES = 2**31 - 1
 @contextmanager
 def reusing_blocks(size_bytes: int) -> Iterator[None]:
     """Reuse freed blocks of up to this size meanwhile, unless the user has set up the allocator."""
-    is_users = any(name.startswith("MALLOC_") for name in os.environ) or "GLIBC_TUNABLES" in os.environ
+    is_users = any(name in os.environ for name in VARIABLES)
     if size_bytes <= SMALL_BYTES or is_users or platform.libc_ver()[0] != "glibc":
         yield
         return
     libc = ctypes.CDLL(None)
+    libc.mallopt(M_MMAP_THRESHOLD, USUAL_BYTES)  # this stays where glibc, before 2.35, refuses a higher value
     libc.mallopt(M_MMAP_THRESHOLD, min(max(size_bytes, USUAL_BYTES), MOST_BYTES))
     libc.mallopt(M_TRIM_THRESHOLD, MOST_BYTES)
     try:

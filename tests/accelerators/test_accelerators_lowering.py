@@ -20,7 +20,7 @@ import pytest
 from simdfl import learning
 from simdfl.learning.augmentation import CropFlip
 from simdfl.learning.data import Dataset
-from simdfl.learning.engine import fingerprint, fused_rounds, kernels, local_epochs, native
+from simdfl.learning.engine import fingerprint, fused_rounds, kernels, local_epochs, native, wide_lanes
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.lazy_steps import StepEngine
 from simdfl.learning.engine.local_steps import NO_TERMS, LocalSteps
@@ -153,6 +153,8 @@ def test_all_other_programs_are_lowered(lowered):
         StepEngine(optimiser, 2).request(gradient, optimiser.init(flat)).value()
     rows, plain = np.zeros((3, 2, 2), np.int32), Optimiser("sgd", LOCAL_OPTIMISERS["sgd"](0.1))
     fused_rounds.make_rounds(model, plain, flat, data.x_train, (rows, rows, None))
+    wide, lanes = wide_lanes.WideLanes(), np.zeros((model.lanes, 2), np.int32)
+    wide.gradients(model, jax.device_put(flat), data.x_train, (lanes, lanes, None), [0])
     state, batch = local_epochs.begin(plain, flat), (rows[:, 0], rows[:, 0], None, np.ones((3, 2), np.float32))
     local_epochs.advance(plain, flat, state, flat)
     local_epochs.piece_gradient(model, flat, data.x_train, jax.tree.map(lambda steps: steps[0], batch))

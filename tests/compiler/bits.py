@@ -16,7 +16,8 @@ MOVING = {
 ROUNDED_ONCE = {"add", "subtract", "multiply", "convert"}
 EXACT = {"abs", "negate", "sign", "maximum", "minimum", "clamp", "floor", "ceil", "round-nearest-even"}
 CORRECTED = {"divide", "sqrt"}
-"""These only give estimates, which integers correct."""
+"""These only give estimates. That integers correct them is not seen here, but by a device's known results."""
+APPROXIMATE = {"exponential", "log", "tanh", "logistic", "rsqrt", "sine", "cosine", "erf"}
 COMBINING = {"reduce", "reduce-window", "scatter"}
 
 PTX_ON_FLOATS = re.compile(rf"^\s*(?:@!?%\w+\s+)?([a-z][\w.:]*\.(?:{NARROW}|tf32)(?:x2)?[\w.]*)\s", re.MULTILINE)
@@ -26,6 +27,8 @@ HARMLESS_PTX = re.compile(
     r"|cvt\.(?!.*tf32).*"
     r"|(div\.(full|rn)|sqrt\.(approx|rn))\.f32"
 )
+COARSE_PTX = re.compile(r"\.ftz|^cvt\..*\.b?f16(x2)?\.f32$")
+"""Flushing to zero, and rounding to 16 bits."""
 
 
 def in_hlo(hlo):
@@ -38,7 +41,10 @@ def in_hlo(hlo):
             if "cudnn" in target or re.search(rf"\b{NARROW}\[", shape):  # cuDNN may use FFT or Winograd
                 found.add(target)
         elif not re.search(rf"\b{NARROW}\[", shape):
-            continue
+            if operation in APPROXIMATE:
+                found.add(operation)
+        elif operation in ROUNDED_ONCE and re.search(r"\bb?f16\[", shape):
+            found.add(f"{operation} in 16 bits")
         elif operation in COMBINING:
             body = bodies[re.search(r"to_apply=%([\w.-]+)", rest)[1]]
             if re.search(rf"= {NARROW}\[\] (add|multiply)\(", body):
@@ -51,4 +57,4 @@ def in_hlo(hlo):
 def in_ptx(ptx):
     """Return instructions that fuse, approximate, flush to zero, use TF32 or add floats atomically."""
     used = set(PTX_ON_FLOATS.findall(ptx))
-    return {instruction for instruction in used if not HARMLESS_PTX.fullmatch(instruction)}
+    return {each for each in used if COARSE_PTX.search(each) or not HARMLESS_PTX.fullmatch(each)}

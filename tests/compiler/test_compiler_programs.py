@@ -52,6 +52,7 @@ RESNET = images(16) | model("resnet18", width=8, groups=4)
 ORDINARY = {
     "logistic": ("quick", SHORT | model("logistic")),
     "mlp": ("quick", SHORT | model("mlp")),
+    "wide_mlp": ("quick", SERVER | model("mlp", hidden=[720, 720])),
     "cnn": ("quick", SERVER | CNN | CROPS),
     "lenet": ("quick", SERVER | images(16) | model("lenet")),
     "resnet18": ("quick", SERVER | RESNET | {"learning.precision": "bfloat16"}),

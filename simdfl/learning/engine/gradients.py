@@ -170,12 +170,14 @@ class GradientEngine:
         self._memo: OrderedDict[Key, Slot] = OrderedDict()
         self._alive: WeakValueDictionary[Key, Slot] = WeakValueDictionary()
         self._pending: list[Slot] = []
-        self._scored = fitting(model, model.scored_together, piece_bytes())
+        self._scored = fitting(model, model.scored_together, None if model.is_portable else piece_bytes())
         self._test = jax.device_put(in_pieces(dataset.x_test, dataset.y_test, self._scored))
         self._test_threads = Threads(model.forward_flops * model.scored_together)
 
-    def put(self, params: np.ndarray) -> bytes:
+    def put(self, params: np.ndarray, *, is_frozen: bool = False) -> bytes:
         """Register parameters (d,) and return their digest, SHA-256 of their canonical float32 bytes.
+
+        They are copied, unless the caller promises that nothing changes them (`is_frozen`).
 
         Raises
         ------
@@ -192,7 +194,7 @@ class GradientEngine:
         if state not in self._states:
             if isinstance(self._states, OwnStates) and self._states.oldest in self._awaited:
                 self.flush()  # the row is read before it is given away
-            self._states.put(state, values if _is_immutable(values) else values.copy())
+            self._states.put(state, values if is_frozen else values.copy())
         self._states.use(state)
         return state
 
@@ -557,12 +559,6 @@ class GradientEngine:
             self.store.keep("gradient", slot.content(), LOSS.pack(loss) + gradient.tobytes())
         slot.params = slot.x = slot.correction = None
         self.stats.computed += 1
-
-
-def _is_immutable(values: np.ndarray) -> bool:
-    """Return whether an array is read-only, and so is all that it is a view of."""
-    base = values.base
-    return not values.flags.writeable and (not isinstance(base, np.ndarray) or _is_immutable(base))
 
 
 def _samples_of_a_slot(launch: Launch) -> int:

@@ -45,15 +45,20 @@ class WideLanes:
             buffers = spare.pop()
         except IndexError:
             buffers = tuple(jnp.zeros((model.lanes, *shape), device=params.device) for shape in model.shapes)
-        losses, pieces = _into_buffers(model, params, data, *batches, buffers=buffers)
+        losses, pieces = _gradients_into_buffers(model, params, data, *batches, buffers=buffers)
         on_host = [np.asarray(piece) for piece in pieces]
-        joined = {lane: b"".join(piece[lane, ...].data for piece in on_host) for lane in lanes}
+        gradients = {lane: _joined([piece[lane] for piece in on_host]) for lane in lanes}
         spare.append(pieces)
-        return losses, {lane: np.frombuffer(raw, np.float32) for lane, raw in joined.items()}
+        return losses, gradients
+
+
+def _joined(pieces: Sequence[np.ndarray]) -> np.ndarray:
+    """Return the entries of arrays as one read-only vector; a device may have chosen any layout for them."""
+    return np.frombuffer(b"".join(np.ascontiguousarray(piece).data for piece in pieces), np.float32)
 
 
 @partial(kernel, donate_argnames="buffers", keep_unused=True)
-def _into_buffers(
+def _gradients_into_buffers(
     model: Model, params: Array, data: Array, indices: Array, labels: Array, keys: Any, buffers: tuple[Array, ...]
 ) -> tuple[Array, tuple[Array, ...]]:
     return gradients_by_piece(model, model.unflatten(params), None, data[indices], labels, keys)

@@ -42,7 +42,7 @@ def fault(form: Form) -> str:
     wrong = ", ".join(name for (name, known), checksum in zip(CHECKSUMS.items(), found) if checksum != known)
     return wrong and (
         f"this device gives other bits than portable arithmetic defines for {wrong}, so it cannot make or audit "
-        "portable runs; remove your own XLA_FLAGS, or set JAX_PLATFORMS=cpu"
+        "portable runs; remove your own XLA_FLAGS, or leave an accelerator with JAX_PLATFORMS=cpu"
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
 from itertools import islice
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 
@@ -20,6 +20,7 @@ from simdfl.chain.rollback import make_rollbacks
 from simdfl.crypto.beacon import RandomBeacon
 from simdfl.crypto.encoding import same_bits
 from simdfl.crypto.hashing import digest, sha256
+from simdfl.errors import SimdflError
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS
 from simdfl.learning.engine.peer_state import Carried
 from simdfl.learning.poison import Poison
@@ -41,6 +42,19 @@ SHELVED_BYTES = 2**20
 """Valid gradients of at least this size are freed after the next step, and computed again on demand."""
 
 
+class _Shelved:
+    """The message of a shelved gradient: it is made again, and must match the commitments."""
+
+    def __get__(self, gradient: Gradient | None, owner: type) -> bytes:
+        if gradient is None:
+            raise AttributeError("content")  # so the field has no default
+        again = Gradient(vars(gradient)["make_again"](), gradient.bound)
+        if any(again.root(*slot) != root for slot, root in gradient._roots.items()):
+            raise SimdflError("a gradient had other bits when it was computed again; run 'simdfl doctor'")
+        gradient.content = again.content
+        return again.content
+
+
 @dataclass(eq=False)
 class Gradient:
     """A gradient, or a round's update, on the wire: its bytes, and the commitment to them.
@@ -54,7 +68,7 @@ class Gradient:
         checkpoints of a round or the first sketch of a partitioned exchange.
     """
 
-    content: bytes
+    content: bytes = cast(bytes, _Shelved())
     bound: tuple[bytes, ...] = ()
     values: np.ndarray | None = field(default=None, init=False)
     """The decoded vector (d,), cached by :meth:`Job.values`."""
@@ -64,14 +78,8 @@ class Gradient:
 
     def shelve(self, make_again: Callable[[], bytes]) -> None:
         """Free the message; its sizes and commitments stay, and `make_again` gives it to a later reader."""
-        self.__dict__.update(lengths=self.lengths, values=None, _make_again=make_again)
+        self.__dict__.update(lengths=self.lengths, values=None, make_again=make_again)
         self.__dict__.pop("content", None)
-
-    def __getattr__(self, name: str) -> Any:
-        if name != "content":
-            raise AttributeError(name)
-        self.content = self._make_again()
-        return self.content
 
     @property
     def parts(self) -> list[bytes]:

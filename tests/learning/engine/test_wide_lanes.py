@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 from simdfl.aggregation.same_bits import FEW_ROWS, clip_with_shares
+from simdfl.errors import SimdflError
 from simdfl.learning.engine import wide_lanes
 from simdfl.protocols.verified import job
 from simdfl.support import allocator
@@ -46,13 +47,26 @@ def test_old_gradients_are_freed_and_come_back_for_a_late_reader(exchange, monke
         assert old.parts == usual_world.peers[0].own_gradients[step].parts
 
 
+def test_a_freed_gradient_that_comes_back_with_other_bits_is_an_error():
+    gradient = job.Gradient(b"first")
+    gradient.root(bytes(32), 0, 0)
+    gradient.shelve(lambda: b"other")
+    with pytest.raises(SimdflError, match="other bits"):
+        gradient.parts  # noqa: B018
+
+
+def test_pieces_in_any_layout_are_joined_in_the_order_of_the_weights():
+    piece = np.asfortranarray(np.arange(6, dtype=np.float32).reshape(2, 3))
+    assert wide_lanes._joined([piece, np.float32(6)]).tolist() == list(range(7))
+
+
 def test_weights_that_their_owner_changes_later_stay_as_they_were_registered():
     engine = build_small().training.engine
     weights = np.ones(engine.model.n_parameters, np.float32)
     view = weights[:]
-    view.flags.writeable = False
-    handle = engine.put(view)
-    weights[0] = 2
+    weights.flags.writeable = False
+    handle = engine.put(weights)
+    view[0] = 2
     assert (engine.weights(handle) == 1).all()
 
 
@@ -66,23 +80,25 @@ def test_separate_rows_are_clipped_like_a_matrix_and_stay_unchanged(count):
 
 
 class Library:
-    def __init__(self):
-        self.options = {}
+    def __init__(self, highest_mapping=2**31):
+        self.options, self.highest_mapping = {}, highest_mapping
 
     def mallopt(self, option, value):
-        self.options[option] = value
+        if option != allocator.M_MMAP_THRESHOLD or value <= self.highest_mapping:
+            self.options[option] = value
 
     def malloc_trim(self, pad):
         pass
 
 
-def test_the_allocator_is_set_for_a_run_alone_and_not_against_its_user(monkeypatch):
-    library = Library()
+@pytest.mark.parametrize("highest", [2**31, 2**25], ids=["glibc 2.35", "older"])
+def test_the_allocator_is_set_for_a_run_alone_and_not_against_its_user(highest, monkeypatch):
+    library = Library(highest)
     monkeypatch.setattr(ctypes, "CDLL", lambda name: library)
     monkeypatch.setattr(allocator.platform, "libc_ver", lambda: ("glibc", "2.36"))
     monkeypatch.setattr(allocator.os, "environ", {})
     with pytest.raises(KeyboardInterrupt), allocator.reusing_blocks(10**8):  # noqa: PT012
-        assert library.options[allocator.M_MMAP_THRESHOLD] == 10**8
+        assert library.options[allocator.M_MMAP_THRESHOLD] == min(10**8, highest)
         raise KeyboardInterrupt
     assert library.options == {allocator.M_MMAP_THRESHOLD: 2**25, allocator.M_TRIM_THRESHOLD: 2**26}
     library.options.clear()

@@ -45,7 +45,7 @@ class WideLanes:
             buffers = spare.pop()
         except IndexError:
             buffers = tuple(jnp.zeros((model.lanes, *shape), device=params.device) for shape in model.shapes)
-        losses, pieces = _gradients_into_buffers(model, params, data, *batches, buffers=buffers)
+        losses, pieces = _gradients_into_buffers(model, params, data, *batches, buffers)
         on_host = [np.asarray(piece) for piece in pieces]
         gradients = {lane: _joined([piece[lane] for piece in on_host]) for lane in lanes}
         spare.append(pieces)
@@ -57,7 +57,7 @@ def _joined(pieces: Sequence[np.ndarray]) -> np.ndarray:
     return np.frombuffer(b"".join(np.ascontiguousarray(piece).data for piece in pieces), np.float32)
 
 
-@partial(kernel, donate_argnames="buffers", keep_unused=True)
+@partial(kernel, donate_argnums=6, keep_unused=True)
 def _gradients_into_buffers(
     model: Model, params: Array, data: Array, indices: Array, labels: Array, keys: Any, buffers: tuple[Array, ...]
 ) -> tuple[Array, tuple[Array, ...]]:

@@ -108,12 +108,17 @@ def test_a_stated_f_that_does_not_suit_the_sample_names_participation():
         ({"learning.optimiser.learning_rate": 1e-9}, "no better"),
         ({"learning.optimiser.learning_rate": 1e-9} | ATTACK, None),
         ({"learning.local_steps": 5}, "learning.local_steps.optimiser"),
-        ({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.1}, "adamw"),
+        ({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.3}, "adamw"),
         ({"learning.local_steps": {"count": 5, "moments": "reset", "optimiser": "adamw"}} | FEDAVG, None),
     ],
 )
 def test_the_check_after_a_run(changes, words):
     assert [words in notice for notice in run(changes).summary["notices"]] == [True] * bool(words)
+
+
+def test_a_low_outer_rate_and_a_default_local_optimiser_are_both_named():
+    notices = run({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.1}).summary["notices"]
+    assert [notice.code for notice in notices] == ["unusable_rate", "default_local_optimiser"]
 
 
 def test_settings_have_defaults_and_derived_values_and_no_idle_keys():

@@ -138,6 +138,7 @@ FLIPPED = {"learning.dataset": {"name": "digits", "params": {}}, "learning.augme
 SILENT = {"faults": [{"name": "crash", "count": 1, "start_step": 1}]}
 BULK = {"learning.nominal_parameters": 1_000_000}
 CREATING = {"protocol.name": f"{__name__}:Creating"}
+CARRYING = {"learning.compression": "top_k", "protocol.checks": "all", "protocol.validators": 0}
 GRACE = {"contracts.absence": "pause", "contracts.grace_percent": 25}
 
 
@@ -163,6 +164,7 @@ TRIALS = {
     "protocol.gossip.degree": [Trial(1), Trial(1, {"protocol.gossip.partners": "random_neighbours"})],
     "protocol.canary_permille": Trial(500),
     "protocol.rollback_steps": [Trial("auto"), Trial("auto", {"protocol.validators": 0}, ("verified",))],
+    "protocol.replay_steps": [Trial(2), Trial(2, CARRYING, ("verified",))],
     "protocol.checks": [Trial("all"), Trial(1, {"learning.privacy.data": "private"}, ("verified",))],
     "contracts.sum_s": [Trial(100), Trial(100, {"protocol.exchange": "partitioned"}, ("verified",))],
     "protocol.arithmetic.name": [Trial("tolerant"), Trial("portable")],

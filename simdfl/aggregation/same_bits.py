@@ -20,8 +20,6 @@ BITS = 15
 """Of the magnitude of a rounded entry. The products of a block's entries then add up exactly in float64."""
 WAITING_NUMBERS = 1 << 22
 """Of the blocks' inner products that are computed side by side, and wait to be added in order."""
-FEW_ROWS = 12
-"""Up to this number of rows, single inner products are quicker than a product of matrices."""
 STANDSTILL = 1e-6
 """The iteration ends when it changes no row's share by more than this part of it."""
 
@@ -57,13 +55,8 @@ def _by_blocks(
     width = max(64, BLOCK // count)
 
     def scaled(start: int) -> np.ndarray:
-        columns = slice(start, start + width)
-        if isinstance(rows, np.ndarray):
-            return np.multiply(rows[:, columns], factors[:, None], dtype=np.float64)
-        part = np.empty((count, min(width, size - start)))
-        for row, factor, into in zip(rows, factors, part):
-            np.multiply(row[columns], factor, out=into, dtype=np.float64)
-        return part
+        part = np.array([row[start : start + width] for row in rows], np.float64)
+        return np.multiply(part, factors[:, None], out=part)
 
     starts = range(0, size, width)
     at_once = max(1, WAITING_NUMBERS // count**2)
@@ -85,12 +78,7 @@ def _multiply(rows: Rows) -> np.ndarray:
 
 def _rounded_products(part: np.ndarray) -> np.ndarray:
     whole = np.rint(part, out=part)
-    if len(whole) > FEW_ROWS:
-        return whole @ whole.T
-    products = np.empty((len(whole), len(whole)))
-    for first, row in enumerate(whole):
-        products[first, first:] = products[first:, first] = np.vecdot(whole[first:], row)
-    return products
+    return whole @ whole.T  # single inner products would wake BLAS's threads, which then spin for a while
 
 
 def _add_in_place(rows: np.ndarray) -> np.ndarray:

@@ -5,7 +5,7 @@ import ctypes
 import numpy as np
 import pytest
 
-from simdfl.aggregation.same_bits import FEW_ROWS, clip_with_shares
+from simdfl.aggregation.same_bits import clip_with_shares
 from simdfl.errors import SimdflError
 from simdfl.learning.engine import wide_lanes
 from simdfl.protocols.verified import job
@@ -70,7 +70,7 @@ def test_weights_that_their_owner_changes_later_stay_as_they_were_registered():
     assert (engine.weights(handle) == 1).all()
 
 
-@pytest.mark.parametrize("count", [3, FEW_ROWS, FEW_ROWS + 1])
+@pytest.mark.parametrize("count", [3, 12, 13])
 def test_separate_rows_are_clipped_like_a_matrix_and_stay_unchanged(count):
     rows = np.random.default_rng(count).standard_normal((count, 100_003), np.float32)
     before = rows.copy()

@@ -50,12 +50,8 @@ class Chain:
 
     Parameters
     ----------
-    published : Published
-        The run folder.
     name : str
         ``chain`` or ``base``.
-    findings : Findings, optional
-        Receives what is found.
     """
 
     def __init__(self, published: Published, name: str, findings: Findings | None = None) -> None:

@@ -36,15 +36,6 @@ class Contributions:
     Unless the job replays it, a forged error-feedback residual also taints its contributor's later updates,
     although these are valid given that residual. For the step examined last, ``instead`` holds the honest
     counterparts of such updates, and of invalid or hidden gradients.
-
-    Parameters
-    ----------
-    published : Published
-        The run folder.
-    facts : Facts
-        What the contracts decided.
-    learning : Learning
-        The arithmetic.
     """
 
     def __init__(self, published: Published, facts: Facts, learning: Learning) -> None:

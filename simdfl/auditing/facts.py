@@ -67,8 +67,6 @@ class Facts:
         Whether each gradient builds on the error-feedback residual that its contributor has committed to before.
     rollback_steps : int
         K of the job's rollbacks, or 0.
-    has_checkers : bool
-        Whether the job has checkers.
     rollbacks : Rollbacks, optional
         The job's rule, in place of the one with `rollback_steps`.
     """

@@ -17,8 +17,6 @@ class Records:
 
     Parameters
     ----------
-    folder : Path
-        The run folder.
     name : str
         The file's name.
     size : int

@@ -34,10 +34,8 @@ def with_provided(section: Any, folder: Path, provided: Provided, hashes: Mappin
 
     Parameters
     ----------
-    section : Learning
     folder : Path
         The run folder, which may hold copies of the files that the settings name.
-    provided : Provided
     hashes : mapping, optional
         What the manifest declares of the code, by module. Without a manifest, files are known by their names.
 

@@ -70,14 +70,6 @@ class Steps:
 
     Parameters
     ----------
-    published : Published
-        The run folder.
-    facts : Facts
-        What the contracts decided.
-    findings : Findings
-        Receives what is found.
-    learning : Learning
-        The arithmetic.
     final : (d,) float32 array
         The published weights.
     dropped : collection of int

@@ -37,10 +37,6 @@ class Sums:
 
     Parameters
     ----------
-    published : Published
-        The run folder.
-    facts : Facts
-        What the contracts decided.
     leaves : int
         Of a gradient's commitment.
     """

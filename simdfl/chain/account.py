@@ -17,8 +17,6 @@ class Account:
 
     Parameters
     ----------
-    keypair : Keypair
-        Signs them.
     chain : Blockchain
         The chain that runs the contracts; calldata is encoded locally.
     """

@@ -58,20 +58,12 @@ class Blockchain(Actor):
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     network : Network
         Transactions arrive at its infrastructure host; blocks leave from there.
-    job : Deployment
-        The contracts.
-    profile : ChainProfile
-        Block source, limits and fees.
     tracer : Tracer
         Receives blocks and contract events.
     name : str
         Tells apart the chains of one run: their messages, events and signatures.
-    rng : Rng
-        Randomness of the block source.
     manifest : bytes
         Digest of the job's manifest. Every signature and every block binds it.
     """

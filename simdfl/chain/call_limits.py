@@ -34,12 +34,8 @@ class CallLimits:
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     network : Network
         Tells who is offline.
-    profile : ChainProfile
-        Has the rate.
     gossip_s : float
         Maximum difference between the gossip delays of two transactions.
     """

@@ -37,12 +37,8 @@ class ChainClient(Account):
     ----------
     peer : int
         The peer's index in the network.
-    keypair : Keypair
-        Signs its transactions.
     chain : Blockchain
         Where calldata is encoded (a local computation) and where transactions go.
-    network : Network
-        Carries them.
     inbox : Inbox
         Receives events as ``<chain>:<name>``.
     view : SharedView, optional

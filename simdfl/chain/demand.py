@@ -50,12 +50,8 @@ class Demand:
 
     Parameters
     ----------
-    profile : DemandProfile
-        Its parameters.
     gas_limit, block_time_s : int, float
         Of the chain: what the load is measured by.
-    rng : numpy.random.Generator
-        Draws them.
     elasticity : int
         The gas limit over the target.
     """

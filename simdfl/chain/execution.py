@@ -17,17 +17,7 @@ DATA_FEES = b"simdfl-l1-data-fees-"
 
 
 class Execution:
-    """The state of a chain after its last final block.
-
-    Parameters
-    ----------
-    job : Deployment
-        The contracts and accounts.
-    profile : ChainProfile
-        Limits and fees.
-    demand : Demand, optional
-        Background traffic.
-    """
+    """The state of a chain after its last final block."""
 
     def __init__(self, job: Deployment, profile: ChainProfile, demand: Demand | None = None) -> None:
         self.job = job

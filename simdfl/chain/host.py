@@ -13,13 +13,7 @@ from simdfl.support.memo import Memo
 
 
 class ChainHost(ProofPrices):
-    """Implements :class:`contracts_model.host.Host` over :mod:`simdfl.crypto`.
-
-    Parameters
-    ----------
-    scheme : RandomBeacon
-        The beacon of the job.
-    """
+    """Implements :class:`contracts_model.host.Host` over :mod:`simdfl.crypto`."""
 
     def __init__(self, scheme: RandomBeacon) -> None:
         super().__init__(scheme)

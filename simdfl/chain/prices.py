@@ -33,13 +33,7 @@ PEERS_A_VALIDATOR = 8
 
 
 class ProofPrices:
-    """Gas of the verifier contract by check, for :class:`contracts_model.host.Host`.
-
-    Parameters
-    ----------
-    scheme : RandomBeacon
-        The beacon of the job.
-    """
+    """Gas of the verifier contract by check, for :class:`contracts_model.host.Host`."""
 
     def __init__(self, scheme: RandomBeacon) -> None:
         self._scheme = scheme

@@ -27,8 +27,6 @@ class TrustedDealer:
         Whose blocks it watches.
     owner : Owner
         Submits its transactions.
-    rng : Rng
-        Where its outputs come from.
     is_paired : bool
         Whether they are the twin's batch randomness (``beacon.paired``).
     """

@@ -28,15 +28,7 @@ SCHEMES = (*(f"pvss_{name}" for name in SHARINGS), *COMMIT_SCHEMES)
 
 
 class RandomBeacon(ABC):
-    """What all beacons have in common: keys, openings, output.
-
-    Parameters
-    ----------
-    name : str
-        Name of the scheme.
-    group : str
-        Name of the group.
-    """
+    """What all beacons have in common: keys, openings, output."""
 
     def __init__(self, name: str, group: str) -> None:
         self.name = name
@@ -146,8 +138,6 @@ class BeaconScheme(RandomBeacon):
     ----------
     name : str
         ``pvss_ldei``, ``pvss_scrape`` or ``pvss_schoenmakers``.
-    group : str
-        Name of the group.
     """
 
     def __init__(self, name: str, group: str) -> None:

@@ -66,8 +66,6 @@ def prove(
 
     Parameters
     ----------
-    group : Group
-        Where the points live.
     context : bytes
         What the proof is bound to.
     g1, h1, g2, h2 : Point

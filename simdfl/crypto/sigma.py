@@ -36,8 +36,6 @@ class Statement:
 
     Parameters
     ----------
-    group : Group
-        Where the points live.
     tag : str
         The kind of the proof.
     digest : bytes

@@ -15,13 +15,7 @@ Life = Generator[Event, Any, Any]
 
 
 class Actor(ABC):
-    """Something that lives in the simulated world and waits for messages and times.
-
-    Parameters
-    ----------
-    env : Environment
-        The clock.
-    """
+    """Something that lives in the simulated world and waits for messages and times."""
 
     def __init__(self, env: Environment) -> None:
         self.env = env

@@ -66,13 +66,7 @@ class Backlog(Protocol):
 
 
 class Inbox:
-    """The messages of one actor.
-
-    Parameters
-    ----------
-    env : Environment
-        The clock.
-    """
+    """The messages of one actor."""
 
     def __init__(self, env: Environment) -> None:
         self._env = env

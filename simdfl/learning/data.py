@@ -53,7 +53,6 @@ class Dataset:
         Labels 0 … n_classes - 1. Of a label for each position, some may be ``IGNORED``.
     x_test : (n_test, *shape) float32
     y_test : (n_test,) int32
-    n_classes : int
     is_text : bool
         Whether a sample is a row of tokens and its label the token that follows (``texts``).
     class_names : tuple of str
@@ -239,7 +238,6 @@ def make_synthetic(
 
     Parameters
     ----------
-    rng : np.random.Generator
     n_train, n_test : int
         Samples in each split.
     dim : int

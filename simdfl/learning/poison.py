@@ -132,12 +132,10 @@ class Stamp(Poison):
     ----------
     target : int
         Class wanted.
-    side : int
     value : float
         What is written into the cells.
     share : float
         Part of the batch.
-    piece, pieces : int
 
     References
     ----------

@@ -139,7 +139,6 @@ class Batching:
         Samples in a batch; None is all of the peer's.
     count : int
         Batches of a round; with `by_epochs`, its passes over the samples.
-    by_epochs : bool
     drops_last : bool
         Whether a pass leaves out its short last batch, unless that is its only one.
 

@@ -44,8 +44,6 @@ class Replica(Blockchain):
     ----------
     world : World
         A run that has not started; the replica takes its contracts.
-    env : Environment
-        The clock.
     tracer : Tracer
         Receives blocks and contract events.
 

@@ -31,10 +31,6 @@ class TcpTransport:
         Runs what arrives as events.
     index : int
         The own peer.
-    keypair : Keypair
-        Signs its frames.
-    wire : Wire
-        The job's frames.
     conditions : Conditions
         The latencies and bandwidths to emulate.
     neighbours : sequence of int

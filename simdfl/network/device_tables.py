@@ -281,7 +281,6 @@ def by_peer(devices: Sequence[Device], names: Sequence[str], where: str) -> tupl
 
     Parameters
     ----------
-    devices : sequence of Device
     names : sequence of str
         Of all peers; their numbers, where they have no names.
     where : str

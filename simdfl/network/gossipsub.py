@@ -337,7 +337,6 @@ class WarmUp:
         Latencies between the peers.
     phases_s : list of float
         When in a heartbeat each peer's heart beats.
-    heartbeat_s : float
     """
 
     def __init__(self, links: Links, phases_s: list[float], heartbeat_s: float) -> None:

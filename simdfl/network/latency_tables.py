@@ -45,14 +45,12 @@ class Measured:
     ----------
     name : str
         Of the file, for messages.
-    sites : list of str
     seconds : (r, r) float array
         From row to column; NaN where none is given.
     label : str
         The column's name or the matrix's title, which may say whether they are round trips.
     has_unit : bool
         Whether the unit was stated; else it was taken for milliseconds.
-    notes : sequence of str
     """
 
     name: str
@@ -324,7 +322,6 @@ def one_way(measured: Measured, kind: Kind | None) -> tuple[RegionLatency, list[
 
     Parameters
     ----------
-    measured : Measured
     kind : str, optional
         What the numbers are; unless given, what their label says, or the name of their file.
 

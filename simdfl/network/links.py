@@ -39,8 +39,6 @@ class Links:
     ----------
     conditions : Conditions
         What they are at the start.
-    rng : Rng
-        Root of the jitter and loss draws.
 
     Attributes
     ----------

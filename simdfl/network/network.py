@@ -35,14 +35,10 @@ class Network:
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     overlay : networkx.Graph
         Gossip links between peers 0..n-1.
     conditions : Conditions
         Links of the n peers.
-    rng : Rng
-        Root of all draws.
     validate_s : float
         Time a peer takes to check a broadcast before it relays it.
     host_latency_s, host_up_bps, host_down_bps : float

@@ -52,7 +52,6 @@ class ScoreParameters:
         Below them no names are exchanged, no own messages sent, nothing at all heard.
     opportunistic_threshold : float
         A mesh whose median score lies below it is given better members, two every ``opportunistic_beats``.
-    opportunistic_beats : int
     promise_s : float
         How long a neighbour may take to deliver what it has announced and was asked for.
     """
@@ -121,12 +120,7 @@ class Record:
 
 
 class PeerScores:
-    """The records of one peer about its neighbours.
-
-    Parameters
-    ----------
-    p : ScoreParameters
-    """
+    """The records of one peer about its neighbours."""
 
     def __init__(self, p: ScoreParameters) -> None:
         self.p = p

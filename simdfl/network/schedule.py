@@ -53,8 +53,6 @@ class Schedule:
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     network : Network
         Whose links change.
     spells : sequence of Spell

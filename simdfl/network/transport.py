@@ -81,14 +81,10 @@ class Transport(ABC):
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     conditions : Conditions
         Links of all hosts.
     neighbours : sequence of sequence of int
         Overlay neighbours of each host, ascending: where floods go.
-    rng : Rng
-        Root of the jitter and loss draws.
     """
 
     name: str

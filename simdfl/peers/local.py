@@ -34,8 +34,6 @@ class LocalKnowledge:
 
     Parameters
     ----------
-    network : Network
-        Carries the messages.
     chains : sequence of Blockchain
         The run's chains, before their first block. Messages refer to the blocks of the first.
     """

@@ -45,20 +45,10 @@ class Seat:
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     index : int
         Position in the network.
-    keypair : Keypair
-        Signs messages and transactions.
-    behaviour : Behaviour
-        Its decisions.
-    device : DeviceProfile
-        What its work costs in simulated time.
     slowness : float
         Factor on its gradient time.
-    network : Network
-        Carries its messages.
     transport, secrets : Transport, Secrets, optional
         Adapters of these ports (:mod:`simdfl.peers.ports`), in place of the simulator's.
     connect : callable, optional
@@ -78,13 +68,7 @@ class Seat:
 
 
 class Peer(Actor):
-    """A participant: protocols subclass it and write its life in ``run``.
-
-    Parameters
-    ----------
-    seat : Seat
-        Its place in the run.
-    """
+    """A participant: protocols subclass it and write its life in ``run``."""
 
     chain: ChainClient = None  # type: ignore[assignment]
     """Its access to the contracts; None in protocols that have none."""

@@ -36,8 +36,6 @@ class Processor:
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     on_worked : callable
         Called as ``on_worked(work, begin_s, duration_s)`` after each uninterrupted interval of work.
 

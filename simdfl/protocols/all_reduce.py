@@ -26,13 +26,6 @@ class AllReducePeer(BaselinePeer):
     """One peer of the unverified all-reduce.
 
     A rule sees one part of every gradient: a rule for whole vectors acts on the part as if it were one.
-
-    Parameters
-    ----------
-    seat : Seat
-        Its place in the run.
-    job : BaselineJob
-        What all peers share.
     """
 
     def __init__(self, seat: Seat, job: BaselineJob) -> None:

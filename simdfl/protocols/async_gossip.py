@@ -46,15 +46,7 @@ class Parcel:
 
 
 class AsyncGossipPeer(GossipPeer):
-    """One peer of asynchronous gossip.
-
-    Parameters
-    ----------
-    seat : Seat
-        Its place in the run.
-    job : GossipJob
-        What all peers share.
-    """
+    """One peer of asynchronous gossip."""
 
     def __init__(self, seat: Seat, job: GossipJob) -> None:
         super().__init__(seat, job)

@@ -84,15 +84,7 @@ class BaselineJob:
 
 
 class BaselinePeer(Peer):
-    """A peer that trains without verification.
-
-    Parameters
-    ----------
-    seat : Seat
-        Its place in the run.
-    job : BaselineJob
-        What all peers share.
-    """
+    """A peer that trains without verification."""
 
     def __init__(self, seat: Seat, job: BaselineJob) -> None:
         super().__init__(seat)

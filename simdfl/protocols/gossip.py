@@ -58,12 +58,8 @@ class GossipJob:
         Who mixes with whom, and the weights.
     order : str
         What ``gossip_sgd`` exchanges, see there.
-    steps, n_peers : int
     wait_s : float
         How long a peer waits for its neighbours in one step.
-    rng : Rng
-    trace : Tracer
-    rows : RowBuffer
     peers : list of GossipPeer
         Everybody, for omniscient attackers.
     """
@@ -137,15 +133,7 @@ def read(model: np.ndarray | Reached) -> np.ndarray:
 
 
 class GossipPeer(Peer):
-    """A peer with a model of its own.
-
-    Parameters
-    ----------
-    seat : Seat
-        Its place in the run.
-    job : GossipJob
-        What all peers share.
-    """
+    """A peer with a model of its own."""
 
     def __init__(self, seat: Seat, job: GossipJob) -> None:
         super().__init__(seat)

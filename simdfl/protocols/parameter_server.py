@@ -50,10 +50,6 @@ class ParameterServer(Actor):
 
     Parameters
     ----------
-    env : Environment
-        The clock.
-    network : Network
-        Where it listens.
     job : BaselineJob
         Rule, steps and how long it waits for stragglers.
     device : DeviceProfile

@@ -142,7 +142,6 @@ class DrawnPartners(Partners):
         The links that can be drawn.
     degree : int
         To how many peers each one sends.
-    rng : Rng
     """
 
     def __init__(self, overlay: nx.Graph, degree: int, rng: Rng) -> None:

@@ -228,13 +228,7 @@ class ClipSettings:
 
 
 class PartMath:
-    """Aggregation and projections of one run, remembered by content.
-
-    Parameters
-    ----------
-    settings : ClipSettings
-        The rule and its checks.
-    """
+    """Aggregation and projections of one run, remembered by content."""
 
     def __init__(self, settings: ClipSettings) -> None:
         self.settings = settings

@@ -54,10 +54,6 @@ class Training:
 
     Parameters
     ----------
-    engine : GradientEngine
-        Computes gradients lazily in batches.
-    optimiser : Optimiser
-        Applies aggregates.
     params : (d,) float32 array
         The initial parameters x^0.
     shards : Shards, optional

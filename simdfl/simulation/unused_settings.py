@@ -106,7 +106,6 @@ def unreached(scenario: Scenario, result: RunResult, peers: object = None) -> It
     ----------
     scenario : Scenario
         As the user gave it, without the deadlines that were chosen for it.
-    result : RunResult
     peers : object, optional
         Not used; callers of release 0.3.0 give it. What only peers know comes from ``World.late_notices``.
     """

@@ -15,13 +15,7 @@ _UNKNOWN = object()
 
 
 class Memo:
-    """Least-recently-used results of pure functions.
-
-    Parameters
-    ----------
-    capacity : int
-        How many results are kept.
-    """
+    """Least-recently-used results of pure functions."""
 
     def __init__(self, capacity: int) -> None:
         self._capacity = capacity

@@ -51,7 +51,6 @@ def read_table(
 
     Parameters
     ----------
-    raw : bytes
     name : str
         Of the file, for messages.
     header : bool, optional

@@ -94,7 +94,6 @@ def read(cell: str, mark: Callable[[], str | None], scale: Callable[[str], float
 
     Parameters
     ----------
-    cell : str
     mark : callable
         Returns the table's decimal mark, if that is known; asked only for a cell such as ``1,234``.
     scale : callable, optional

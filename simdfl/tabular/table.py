@@ -45,12 +45,10 @@ class Table:
         Of each column.
     lines : list of int
         The line of each row, from 1.
-    has_header : bool
     title : str
         The lines above the header.
     notes : list of str
         Sentences about rows that were left out.
-    separator : str
     decimal : str, optional
         The decimal mark, if the user has stated it.
     """
@@ -103,7 +101,6 @@ class Table:
 
         Parameters
         ----------
-        column : int
         scale : callable, optional
             Gives the factor of the unit behind a number, such as ``"ms"`` or ``""``; it raises ``ValueError`` for
             one that it does not know. Without it, no cell may have a unit.

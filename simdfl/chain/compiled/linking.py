@@ -40,7 +40,6 @@ def with_names(code: str, known: Iterable[str] = (), references: Any = None) -> 
 
     Parameters
     ----------
-    code : str
     known : iterable of str
         Contracts that may be among the libraries, as ``source:Name``.
     references : object

@@ -29,7 +29,6 @@ def token_flows(
 
     Parameters
     ----------
-    transfers : iterable of Log
     names : mapping
         Of contracts, by address. A token without one is called by its symbol, or by its address.
     view : callable

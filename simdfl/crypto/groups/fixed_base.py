@@ -12,15 +12,7 @@ WINDOW_BITS = 7
 
 
 class FixedBase:
-    """The map from k to k times `point`.
-
-    Parameters
-    ----------
-    group : Group
-        Where the point lives.
-    point : Point
-        The base.
-    """
+    """The map from k to k times `point`."""
 
     def __init__(self, group: Group, point: Point) -> None:
         self._group = group

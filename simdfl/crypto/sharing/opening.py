@@ -33,8 +33,6 @@ def decrypt_share(group: Group, context: bytes, sk: int, encrypted_share: Point,
 
     Parameters
     ----------
-    group : Group
-        Where the points live.
     context : bytes
         What the proof is bound to; names the sharing and the receiver.
     sk : int
@@ -84,8 +82,6 @@ def reconstruct(group: Group, shares: Mapping[int, Point], coordinate: int = 0) 
 
     Parameters
     ----------
-    group : Group
-        Where the points live.
     shares : mapping of int to Point
         Verified shares of at least t receivers, by number from 1. All given ones are used.
     coordinate : int

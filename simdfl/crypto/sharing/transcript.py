@@ -46,15 +46,6 @@ class Layout:
 class Transcript:
     """A sharing as published: fields are decoded when asked for, points once.
 
-    Parameters
-    ----------
-    group : Group
-        Where the points live.
-    layout : Layout
-        Where things lie.
-    data : bytes
-        The transcript.
-
     Raises
     ------
     CryptoError

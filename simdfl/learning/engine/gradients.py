@@ -89,7 +89,6 @@ class GradientEngine:
     ----------
     model : Model
         ``model.lanes`` is the fixed batch width K.
-    dataset : Dataset
     batch_size : int or "full"
         Samples per gradient, or all of its contributor's.
     memo : int

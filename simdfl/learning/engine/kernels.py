@@ -122,7 +122,6 @@ def shared_gradients(
 
     Parameters
     ----------
-    model : Model
     params : (d,) float32
     data : (n_train, *shape) float32
     indices : (K, batch) int32

@@ -85,10 +85,8 @@ class Lanes:
     ----------
     dataset : Dataset
         Copied to a device when it is first used.
-    batch_size : int
     states : SharedStates or OwnStates
         The cache of parameter vectors.
-    devices : sequence of jax.Device
     local_steps : LocalSteps, optional
         What each lane does, if it is more than one gradient.
     fused : int

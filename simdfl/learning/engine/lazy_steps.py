@@ -43,7 +43,6 @@ class StepEngine:
 
     Parameters
     ----------
-    optimiser : Optimiser
     lanes : int
         The fixed batch width K; short batches repeat their first lane.
     """

@@ -61,10 +61,8 @@ class WithMomentum(GradientHandle):
 
     Parameters
     ----------
-    gradient : GradientHandle
     before : GradientHandle, optional
         The momentum so far.
-    beta : float
     """
 
     def __init__(self, gradient: GradientHandle, before: GradientHandle | None, beta: float) -> None:

@@ -70,13 +70,7 @@ class Vector:
 
 
 class SharedStates:
-    """At most `capacity` vectors, the least recently used dropped first.
-
-    Parameters
-    ----------
-    capacity : int
-    devices : sequence of jax.Device
-    """
+    """At most `capacity` vectors, the least recently used dropped first."""
 
     def __init__(self, capacity: int, devices: Sequence[jax.Device]) -> None:
         self._capacity = capacity
@@ -121,7 +115,6 @@ class OwnStates:
         Length d of a row.
     lanes : int
         Rows that are written together.
-    devices : sequence of jax.Device
     """
 
     def __init__(self, capacity: int, n_parameters: int, lanes: int, devices: Sequence[jax.Device]) -> None:

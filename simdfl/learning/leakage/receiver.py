@@ -29,7 +29,6 @@ class Receiver:
 
     Parameters
     ----------
-    peer, step : int
     recover : callable or None
         Returns the indices of the samples that a vector (d,) of some senders gives away.
     """

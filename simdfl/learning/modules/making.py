@@ -117,7 +117,6 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
         ``num_classes``), ``rngs`` and ``key`` that it names.
     params : mapping
         Its other arguments.
-    shape : Shape
 
     Raises
     ------

@@ -27,7 +27,6 @@ class ModuleModel(Model):
 
     Parameters
     ----------
-    adapter : Adapter
     initialise : callable
         Returns the trained arrays of the module as it is built from a seed.
     is_text : bool

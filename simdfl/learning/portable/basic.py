@@ -73,7 +73,6 @@ class Ops:
     ----------
     zero : () float32
         Zero, as an argument of the program, so that the compiler does not know it.
-    form : Form
     """
 
     zero: Any

@@ -62,7 +62,6 @@ class Interpreter:
 
     Parameters
     ----------
-    ops : Ops
     prepared : sequence of (array, Rounded)
         Arguments of the program that are known as operands of products already.
     settles : bool

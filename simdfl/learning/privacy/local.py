@@ -84,8 +84,6 @@ class LocalNoise(ABC):
 
     Parameters
     ----------
-    engine : GradientEngine
-    gaussian : Gaussian
     secrets_of : callable
         Returns a peer's :class:`~simdfl.peers.ports.Secrets`.
     """

@@ -42,10 +42,8 @@ class CentralNoise:
 
     Parameters
     ----------
-    gaussian : Gaussian
     expected : float
         The mean size of a cohort.
-    n_parameters : int
     stream : callable
         Returns the server's secret generator for a step.
     """

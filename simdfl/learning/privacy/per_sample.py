@@ -63,11 +63,9 @@ def clipped_sum(
 
     Parameters
     ----------
-    model : Model
     params : (d,) float32
     x, y : (n, *shape) and (n, …)
         Samples and their targets; n may be 0.
-    clip : float
     keys : (n, 2) uint32, optional
         For each sample's augmentation and dropout, if the model draws in training.
     width : int, optional

@@ -64,8 +64,6 @@ class Transfers:
 
     Parameters
     ----------
-    hosts : Hosts
-        The transport.
     control_ns : buffer of int64
         Memory that the engine keeps up to date.
     places : iterable of (int, int)

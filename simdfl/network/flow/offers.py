@@ -42,10 +42,6 @@ class Offers:
 
     Parameters
     ----------
-    env : Environment
-        The clock.
-    network : Network
-        Carries the messages.
     reader : int
         Who reads them.
     waits : callable

@@ -28,8 +28,6 @@ class Pauses:
 
     Parameters
     ----------
-    env : Environment
-        The clock.
     go_on : callable
         ``go_on(queue)`` is called when a queue's pause ends.
     """

@@ -43,15 +43,7 @@ __getattr__ = moved_from(__name__)
 
 
 class BtardPeer(Participant):
-    """One peer of BTARD.
-
-    Parameters
-    ----------
-    seat : Seat
-        Its place in the run.
-    job : BtardJob
-        What all peers share.
-    """
+    """One peer of BTARD."""
 
     def __init__(self, seat: Seat, job: BtardJob) -> None:
         super().__init__(seat, job)

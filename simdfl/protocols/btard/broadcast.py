@@ -80,15 +80,7 @@ class Removed(Exception):
 
 
 class Speaker(Peer):
-    """A peer that broadcasts, and agrees with the others on the broadcasts of each phase.
-
-    Parameters
-    ----------
-    seat : Seat
-        Its place in the run.
-    job : BtardJob
-        What all peers share.
-    """
+    """A peer that broadcasts, and agrees with the others on the broadcasts of each phase."""
 
     def __init__(self, seat: Seat, job: BtardJob) -> None:
         super().__init__(seat)

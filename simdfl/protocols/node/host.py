@@ -25,10 +25,6 @@ class NodeHost(Peer):
 
     Parameters
     ----------
-    seat : Seat
-        Its place in the run.
-    job : NodeJob
-        What all peers share.
     node : Node
         The user's object.
     sources, targets : sequence of int

@@ -45,14 +45,8 @@ class NodeJob:
     ----------
     name : str
         Of the protocol, for messages.
-    training : Training
-    steps : int
     wait_s : float
         The default timeout of a wait.
-    rules : Rules
-    rng : Rng
-    trace : Tracer
-    traits : Traits
     n_sampled : int, optional
         The size of a step's cohort, if clients are sampled.
     """

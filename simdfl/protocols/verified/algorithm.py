@@ -95,12 +95,8 @@ class VerifiedPeer(Member):
 
     Parameters
     ----------
-    seat : Seat
-        The peer's index, device and ports (:mod:`simdfl.peers.ports`).
     chain : object
         The chain that runs the contracts.
-    job : Job
-        State shared by all peers.
     base : object, optional
         The chain that holds stakes and checkpoints, if the contracts run on the peers' sidechain.
     """

@@ -41,8 +41,6 @@ class Anchoring:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     base : object
         The chain on which the anchor contract is deployed.
     """

@@ -88,8 +88,6 @@ class Tolerant:
         Median relative error of each device class.
     classes : (n,) int array
         Device class of each peer.
-    rng : Rng
-        Root of the simulated errors.
     """
 
     relative: float

@@ -9,13 +9,7 @@ from simdfl.protocols.verified.peer import Member
 
 
 class Attendance:
-    """One peer's returns from suspension.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    """
+    """One peer's returns from suspension."""
 
     def __init__(self, peer: Member) -> None:
         self._peer = peer

@@ -23,15 +23,7 @@ from simdfl.releases.old_names import renamed
 
 
 class Choice:
-    """One peer's choice of its gradients.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    beacon : Beacon
-        Holds its secrets.
-    """
+    """One peer's choice of its gradients."""
 
     def __init__(self, peer: Member, beacon: Beacon) -> None:
         self._peer, self._beacon = peer, beacon

@@ -46,15 +46,7 @@ class Search:
 
 
 class Exchange:
-    """One peer's side of the exchange.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    requests : Requests
-        Fetches missing gradients.
-    """
+    """One peer's side of the exchange."""
 
     def __init__(self, peer: Member, requests: Requests) -> None:
         self._peer, self._requests = peer, requests

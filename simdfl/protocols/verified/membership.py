@@ -26,17 +26,7 @@ from simdfl.protocols.verified.requests import Requests
 
 
 class Membership:
-    """The membership and state sync of one peer.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    beacon : Beacon
-        Holds its beacon key.
-    requests : Requests
-        Fetches checkpoints.
-    """
+    """The membership and state sync of one peer."""
 
     def __init__(self, peer: Member, beacon: Beacon, requests: Requests) -> None:
         self._peer, self._beacon, self._requests = peer, beacon, requests

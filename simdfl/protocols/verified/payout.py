@@ -17,11 +17,6 @@ class Payout:
 
     Every peer holds all included gradients, so nothing needs disclosing. All compute the same amounts and post
     their digest. Once a majority agrees, they trigger the payment in back-off order.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
     """
 
     def __init__(self, peer: Member) -> None:

@@ -47,12 +47,8 @@ class Member(LinkTiming, BackOff):
 
     Parameters
     ----------
-    seat : Seat
-        The peer's index, device and ports.
     chain : object
         The chain that runs the contracts. The peer sees it only through the port that its seat connects.
-    job : Job
-        State shared by all peers.
     """
 
     def __init__(self, seat: Seat, chain: object, job: Job) -> None:

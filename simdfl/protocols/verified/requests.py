@@ -34,13 +34,7 @@ Name = tuple[str, int, int]
 
 
 class Requests:
-    """One peer's requests to others, and its responses to theirs.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    """
+    """One peer's requests to others, and its responses to theirs."""
 
     def __init__(self, peer: Member) -> None:
         self._peer = peer

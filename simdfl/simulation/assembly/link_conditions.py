@@ -61,9 +61,6 @@ def draw_conditions(
 
     Parameters
     ----------
-    section : Network
-    n : int
-    rng : Rng
     names : sequence of str
         Of the peers in the topology.
     devices : mapping, optional

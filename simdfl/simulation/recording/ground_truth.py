@@ -22,8 +22,6 @@ class GroundTruth:
     ----------
     peers : sequence of VerifiedPeer
         All peers of the job.
-    history : ChainHistory
-        The index of its chain.
     """
 
     def __init__(self, peers: Sequence[VerifiedPeer], history: ChainHistory) -> None:

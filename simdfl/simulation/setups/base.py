@@ -34,8 +34,6 @@ class Setup(ABC):
         ----------
         world : World
             Its scenario has the deadlines that follow from :meth:`needs`.
-        rng : Rng
-            Root of the run's random streams.
         seats : list of Seat
             By peer: identity, behaviour, device and network access.
         store : Store

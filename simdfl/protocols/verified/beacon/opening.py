@@ -17,15 +17,7 @@ __getattr__ = moved_from(__name__)
 
 
 class Opening:
-    """One peer's reveals.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    beacon : Beacon
-        Holds its secrets.
-    """
+    """One peer's reveals."""
 
     def __init__(self, peer: Member, beacon: Beacon) -> None:
         self._peer, self._beacon = peer, beacon

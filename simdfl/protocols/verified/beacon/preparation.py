@@ -35,8 +35,6 @@ class Preparation:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     beacon : Beacon
         Holds its secrets, and the dealings of others.
     """

@@ -30,8 +30,6 @@ class Recovery:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     beacon : Beacon
         Holds its key, and the dealings of others.
     """

@@ -77,15 +77,7 @@ class ShownSecret:
 
 
 class Beacon:
-    """A peer's beacon key, its secrets, and the dealings of others.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    requests : Requests
-        Fetches missing dealings.
-    """
+    """A peer's beacon key, its secrets, and the dealings of others."""
 
     def __init__(self, peer: Member, requests: Requests) -> None:
         self.peer, self._requests = peer, requests

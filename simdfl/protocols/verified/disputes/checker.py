@@ -31,15 +31,7 @@ from simdfl.releases.old_names import renamed
 
 
 class Checker:
-    """One peer's checks of the gradients that are assigned to it.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    checks : Checks
-        Recomputes gradients.
-    """
+    """One peer's checks of the gradients that are assigned to it."""
 
     def __init__(self, peer: Member, checks: Checks) -> None:
         self._peer, self._checks = peer, checks

@@ -39,8 +39,6 @@ class Checks:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     evidence : Evidence
         Fetches evidence from the peer under check.
     membership : Membership

@@ -46,8 +46,6 @@ class Court:
     ----------
     peer : Member
         The local peer, which challenges, votes, and closes voting periods.
-    checks : Checks
-        Recomputes gradients.
     evidence : Evidence
         Discloses this peer's evidence to its voters.
     """

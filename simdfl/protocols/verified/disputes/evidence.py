@@ -77,12 +77,8 @@ class Evidence:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     beacon : Beacon
         Holds its secrets, and the dealings of others.
-    requests : Requests
-        Sends requests and responses.
     """
 
     def __init__(self, peer: Member, beacon: Beacon, requests: Requests) -> None:

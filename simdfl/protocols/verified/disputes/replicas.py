@@ -30,8 +30,6 @@ class Replicas:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     weights_of, compute_again, is_committed : callable
         Fetch a step's record without its header, spend the time of a contributor's update, and compare one with
         the chain.

@@ -28,17 +28,7 @@ HEADER = "SUM HEADER"
 
 
 class AcceptedSums:
-    """One peer's headers and aggregates, which its inbox keeps while their steps can be, or are, disputed.
-
-    Parameters
-    ----------
-    peer : Member
-        The local peer.
-    messages : SumMessages
-        Holds the owners' sums.
-    requests : Requests
-        Sends requests and responses.
-    """
+    """One peer's headers and aggregates, which its inbox keeps while their steps can be, or are, disputed."""
 
     def __init__(self, peer: Member, messages: SumMessages, requests: Requests) -> None:
         self._peer = peer

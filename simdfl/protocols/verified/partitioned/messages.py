@@ -76,8 +76,6 @@ class SumMessages:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     whole : Exchange
         Decides of which steps a lagging peer downloads updates.
     """

@@ -47,10 +47,6 @@ class PartitionedExchange:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
-    messages : SumMessages
-        Signs, sends and admits its messages.
     accepted : AcceptedSums
         Keeps the sums that it has checked.
     """

@@ -19,12 +19,8 @@ class Timetable:
 
     Parameters
     ----------
-    peer : Member
-        The local peer.
     messages : SumMessages
         Knows the senders and sizes of the messages.
-    step : int
-        The step.
     """
 
     def __init__(self, peer: Member, messages: SumMessages, step: int) -> None:

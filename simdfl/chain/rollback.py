@@ -118,10 +118,6 @@ class Rollbacks:
         """Return the steps that are undone when step `until` begins."""
         return {step for at, target in self.targets.items() if at <= until for step in range(target, at)}
 
-    def has_one_between(self, earlier: int, later: int) -> bool:
-        """Return whether a rollback lies between two steps."""
-        return any(earlier < at <= later for at in self.targets)
-
     def last_restart(self, step: int) -> int:
         """Return the last step up to this one that begins a period of replays, or follows a rollback."""
         period_begins = step - step % self._replay_steps if self._replay_steps else 0
@@ -132,9 +128,8 @@ class Rollbacks:
 
         A replay also needs the weights of the earlier step, which nobody can fetch unless they are confirmed.
         """
-        if not self._replay_steps:
-            return not self.has_one_between(earlier, later)
-        return earlier >= self.last_restart(later) and earlier in self._confirmed
+        lacks_weights = self._replay_steps > 0 and earlier not in self._confirmed
+        return earlier >= self.last_restart(later) and not lacks_weights
 
     @property
     def culprits(self) -> set[int]:

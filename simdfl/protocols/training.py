@@ -143,8 +143,7 @@ class Training:
     def state_bytes(self, state: ModelState) -> int:
         """Return the size of a state on the wire: parameters and the optimiser's arrays."""
         sizes = self.sizes
-        pieces = self.optimiser.state_pieces(state.opt_state)
-        return sizes.vector_bytes() + sizes.scaled(sum(memoryview(piece).nbytes for piece in pieces))
+        return sizes.vector_bytes() + sizes.scaled(self.optimiser.state_size_bytes(state.opt_state))
 
     @property
     def block_bytes(self) -> int:
@@ -178,7 +177,7 @@ class Training:
         if self.engine.local_steps is None or not self.engine.keeps_moments:
             return 0
         optimiser = self.engine.local_steps.optimiser
-        return self.sizes.scaled(len(optimiser.state_bytes(optimiser.init(self.genesis.params))))
+        return self.sizes.scaled(optimiser.state_size_bytes(optimiser.init(self.genesis.params)))
 
     def records_bytes(self) -> int:
         """Return the size of a peer's private batch, with the proof that it is the right one."""

@@ -51,8 +51,8 @@ def test_a_conviction_undoes_up_to_2k_steps_and_restarts_the_count(step, target)
     assert not rule.undone(step)
     assert (rule.marks(step + 10), rule.marks(step + 11)) == ((target, target), (target, step + 11))
     assert rule.carry(step + 1, "updated", {target: "settled", 20: "other"}) == ("settled", {target: "settled"})
-    assert rule.has_one_between(step, step + 1)
-    assert not rule.has_one_between(step + 1, step + 2)
+    assert not rule.carries_over(step, step + 1)
+    assert rule.carries_over(step + 1, step + 2)
 
 
 @pytest.mark.parametrize(

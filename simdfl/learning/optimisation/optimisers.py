@@ -78,6 +78,10 @@ class Optimiser:
         """Return the canonical bytes of a state: magic, then per array its type, length and content."""
         return b"".join(self.state_pieces(state))
 
+    def state_size_bytes(self, state: OptState) -> int:
+        """Return the length of these bytes, without joining them."""
+        return sum(memoryview(piece).nbytes for piece in self.state_pieces(state))
+
     def state_pieces(self, state: OptState) -> list[bytes | memoryview]:
         """Return these bytes in pieces, of which the long ones are views of the arrays."""
         return [STATE_MAGIC, *(piece for leaf in jax.tree.leaves(state) for piece in _leaf_pieces(leaf))]

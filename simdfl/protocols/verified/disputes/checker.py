@@ -42,15 +42,15 @@ class Checker:
         """The steps for which a challenge of this peer may be on its way to the chain."""
         self._queued: Event | None = None
         """Succeeds when all queued checks are done."""
-        self._began_s: dict[int, float] = {}
-        """By the last step in which it has queued checks, when that was."""
+        self._began_in, self._began_s = -1, 0.0
+        """The last step in which it has queued checks, and when that was."""
 
     def begin(self, opened: int) -> None:
         """Queue the checks of all steps before one that has opened, including those that this peer skipped."""
         terms = self._peer.job.terms
         if not terms.checks:
             return
-        self._began_s = {opened: self._peer.env.now}
+        self._began_in, self._began_s = opened, self._peer.env.now
         oldest = max(0, opened - terms.window)
         self._taken = {step: taken for step, taken in self._taken.items() if step >= oldest}
         for step in range(oldest, opened):
@@ -91,8 +91,8 @@ class Checker:
             return
         recomputations = self._most_recomputations(step - 1) if step else 0
         busiest_s = (recomputations + 1) * terms.work_s / (terms.checks + 1)
-        has_replays = recomputations > terms.checks and step - 1 in self._began_s
-        finished_s = self._began_s[step - 1] + busiest_s if has_replays else 0.0
+        has_replays = recomputations > terms.checks and self._began_in == step - 1
+        finished_s = self._began_s + busiest_s if has_replays else 0.0
         until_s = peer.latest_s() - peer.chain.block_time_s  # by then, a checker that is behind defers its checks
         while peer.env.now < until_s and not (peer.is_in_grace or peer.is_past_commit(step)):
             if peer.history.is_court_busy:  # votes may have kept the busiest checker from all its work

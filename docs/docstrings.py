@@ -16,6 +16,10 @@ from simdfl.results.text.plain_text import LISTS, MARKUP, entries, sections
 
 SPECIAL = re.compile(r"\\|<(?=[A-Za-z/])|\*(?=\S)|(?<=\S)\*|(?<!\w)_|\](?=\()")
 """Characters of plain text that Markdown would take for markup."""
+LAYERING = re.compile(r"^It may import .*", flags=re.M | re.S)
+"""The last paragraph of a package's docstring, which is for contributors."""
+SAID_ONCE = ("With the first broken promise.", "As in :meth:`plot`.")
+"""Texts of entries that the openings of `simdfl.testing` and of the section on results say for all."""
 
 
 def inline(text: str) -> str:
@@ -79,7 +83,7 @@ def described(*paths: str) -> Iterator[str]:
         thing = getattr(import_module(module), name, None) or import_module(path)
         if inspect.ismodule(thing):
             yield f"### `{path}`\n"
-            yield from markdown(inspect.getdoc(thing) or "")
+            yield from markdown(LAYERING.sub("", inspect.getdoc(thing) or ""))
             names = getattr(thing, "__all__", _definitions(thing))
             yield from described(*(f"{path}.{name}" for name in names if not name.startswith("_")))
             continue
@@ -87,7 +91,7 @@ def described(*paths: str) -> Iterator[str]:
         yield f"### `{path}`\n"
         if (signature := _signature(node)) != f"class {node.name}":
             yield f"```py\n{signature}\n```\n"
-        yield from markdown(ast.get_docstring(node) or "")
+        yield from markdown(ast.get_docstring(node) or "", _is_new)
         known = _members(node) if isinstance(node, ast.ClassDef) else {}
         for base in getattr(thing, "__bases__", ()):  # the parts into which a large class is split
             if base.__module__.startswith(f"{module}."):
@@ -95,7 +99,12 @@ def described(*paths: str) -> Iterator[str]:
         for name in members.split() if is_limited else known:
             signature, docstring = known[name]
             yield f"#### `{node.name}.{signature}`\n"
-            yield from markdown(docstring)
+            yield from markdown(docstring, _is_new)
+
+
+def _is_new(names: str, text: str) -> bool:
+    """Return whether an entry of a docstring's list says more than the opening of its section."""
+    return text not in SAID_ONCE
 
 
 @cache
@@ -122,14 +131,32 @@ def _members(owner: ast.ClassDef) -> dict[str, tuple[str, str]]:
     return {name: member for name, member in found.items() if not name.startswith("_")}
 
 
+def _constructor(record: ast.ClassDef, fields: list[ast.AnnAssign]) -> str | None:
+    """Return a record's call with its defaults, if the docstring gives the type of every field."""
+    documented = sections(ast.get_docstring(record) or "").get("Parameters", "")
+    typed = {name for head, _ in entries(documented) for name in head.partition(" : ")[0].split(", ")}
+    parameters: list[str] = []
+    for field in fields:
+        name = ast.unparse(field.target)
+        if name not in typed:
+            return None
+        options = {option.arg: option.value for option in getattr(field.value, "keywords", ())}
+        if "kw_only" in options and "*" not in parameters:
+            parameters.append("*")
+        default = options.get("default", field.value)
+        parameters.append(name if default is None else f"{name}={ast.unparse(default)}")
+    return f"{record.name}({', '.join(parameters)})"
+
+
 def _signature(node: ast.FunctionDef | ast.ClassDef) -> str:
     """Return a function's parameters without annotations, a property's name, or a class with its fields."""
     marks = " ".join(map(ast.unparse, [*node.decorator_list, *getattr(node, "bases", ())]))
     if isinstance(node, ast.ClassDef):
         head = f"class {node.name}({', '.join(map(ast.unparse, node.bases))})".removesuffix("()")
-        fields = [ast.unparse(field) for field in node.body if isinstance(field, ast.AnnAssign)]
-        is_record = fields and re.search("dataclass|NamedTuple", marks)
-        return "\n    ".join([f"{head}:", *fields]) if is_record else head
+        fields = [field for field in node.body if isinstance(field, ast.AnnAssign)]
+        if not fields or not re.search("dataclass|NamedTuple", marks):
+            return head
+        return _constructor(node, fields) or "\n    ".join([f"{head}:", *map(ast.unparse, fields)])
     if re.search("property|Readable", marks):
         return node.name
     for argument in ast.walk(node.args):

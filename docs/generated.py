@@ -61,14 +61,36 @@ from simdfl.simulation.effects import affects
 
 REFERENCE = Path(__file__).with_name("reference")
 PART = re.compile(r"<!-- generated: ([\w ]+) -->(?:(?!<!-- generated).)*?<!-- end -->", flags=re.S)
-SAID_OF_ALL = re.compile(r"\s(Detected|Caught)\s+by\s+a\s+validator's\s+recomputation\.")
-"""A sentence that the page on attacks says once, for all."""
-EXPLAINED_ABOVE = ("See :class:`~adversaries.crowd.CrowdAttack`.", "Number of Byzantine peers to tolerate.")
-"""Descriptions of the parameters `knowledge` and `f`, which the openings of their pages explain."""
+SAID_OF_ALL = re.compile(
+    (
+        r" (Detected|Caught) by a validator's recomputation\."
+        r"| Input weights must be equal or zero\."
+        r"| Ties go to the lowest index\."
+        r"| The median of an even number is the mean of the two middle values\."
+        r"| \((mean )?of the two middle ones for an even number\)"
+    ).replace(" ", r"\s+")
+)
+"""What the pages on attacks and aggregators say once, for all."""
+COUNTED_PARAMETERS = re.compile(r"(Examples\n-+\n)?>>> .*\.n_parameters\n\d+")
+"""A doctest that counts a model's parameters, as the table in ``simulator/learning.md`` does."""
+EXPLAINED_ABOVE = re.compile(
+    r"knowledge: See :class:`~adversaries.crowd.CrowdAttack`\."
+    r"|f: (Number of Byzantine (peers|neighbours) to tolerate|(Updates|Values) left out)\."
+    r"|file, test_file: .*"
+    r"|test_fraction: .* 0\.2 unless given\."
+    r"|TopologyError: .*"
+    r"|UserError: If a (size|number) is impossible\.",
+    flags=re.S,
+)
+"""Entries of a docstring's lists, as ``names: text``, that add nothing to their page's or section's opening."""
 SET_BY_THE_RUN = ("rng", "n", "folder", "classes")
 """Arguments of registered functions that are no `params`."""
-LONGEST_REPEATED = 60
+LONGEST_REPEATED = 30
 """A column's meaning of more characters is told in its first table only."""
+AS_THE_OUTER_OPTIMISER = tuple(f"learning.local_steps.optimiser.{part}." for part in ("schedule", "decay_groups"))
+"""Keys that the opening of their page explains by those of ``learning.optimiser``."""
+DERIVED = ", whole seconds; null: as long as this job needs."
+"""The end of every deadline's meaning."""
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
 CONTRACTS = {"registry": Registry, "beacon": Beacon, "ledger": StepLedger, "court": Court, "treasury": Treasury}
 CONTRACT_PARAMETERS = {
@@ -139,39 +161,45 @@ def entries(registry: Mapping[str, Any]) -> Iterator[str]:
         if parameters:
             yield f"`params: {{{', '.join(parameters)}}}`\n"
         listed = {parameter.partition(":")[0] for parameter in parameters}
-        docstring = SAID_OF_ALL.sub("", documentation(thing))
+        docstring = COUNTED_PARAMETERS.sub("", SAID_OF_ALL.sub("", documentation(thing)))
         yield from markdown(docstring, partial(_adds_to, listed))
 
 
 def _adds_to(listed: set[str], names: str, text: str) -> bool:
     """Return whether an entry of a docstring's list says more than the line ``params`` and the page's opening."""
-    if names in SET_BY_THE_RUN or text in EXPLAINED_ABOVE:
+    if names in SET_BY_THE_RUN or EXPLAINED_ABOVE.fullmatch(f"{names}: {text}"):
         return False
     return bool(text) or not listed.issuperset(names.split(", "))
 
 
 def rules(registry: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a table of what each rule cannot promise, then every rule."""
+    """Yield a table of the rules that break a promise, then every rule."""
     yield "| rule | what it cannot promise |\n| --- | --- |"
     for name in registry:
         is_first = name in PRE_AGGREGATORS
         rule: Any = make_rule(name, {}, 11, 2, RuleConfig(name="centered_clip") if is_first else None)
         broken = ", ".join(sorted((rule.first if is_first else rule).breaks))
-        yield f"| `{name}` | {broken.replace('liars', 'robustness')} |"
+        if broken:
+            yield f"| `{name}` | {broken.replace('liars', 'robustness')} |"
     yield ""
     yield from entries(registry)
 
 
 def profiles(registry: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a table of named settings: a row for each setting, a column for each name."""
+    """Yield a table of named settings: a row for each that differs between them, a column for each name."""
     names = list(registry)
     yield f"| | {' | '.join(f'`{name}`' for name in names)} |"
     yield f"| --- |{' --- |' * len(names)}"
+    shared = []
     for field in fields(registry[names[0]]):
         values = [_short(getattr(registry[name], field.name)) for name in names]
-        if field.name != "name" and any(value != "–" for value in values):
+        if field.name == "name" or set(values) == {"–"}:
+            continue
+        if len(set(values)) == 1:
+            shared.append(f"`{field.name}` is {values[0]}")
+        else:
             yield f"| `{field.name}` | {' | '.join(values)} |"
-    yield ""
+    yield f"\nIn all of them, {', '.join(shared)}.\n" if shared else ""
     yield from markdown(documentation(registry[names[0]]))
 
 
@@ -210,15 +238,33 @@ def scenario_keys() -> Iterator[str]:
     first_with: dict[str, str] = {}
     for section in json_schema()["properties"]:
         yield f"## {section}\n\n{schema_at((section,))['description']}\n"
-        items = [_key(*told) for told in keys(section)]
+        told = [key for key in keys(section) if not key[0].startswith(AS_THE_OUTER_OPTIMISER)]
+        items = [_key(*key) for key in told if not key[1].endswith(DERIVED)]
         first = first_with.setdefault("".join(items).replace(f"`{section}.", "`"), section)
         yield from items if first == section else [f"* `{section}.0`: It has the keys of `{first}.0`.\n"]
+        yield from _deadlines([key for key in told if key[1].endswith(DERIVED)])
+
+
+def _deadlines(told: list[tuple[str, str, str]]) -> Iterator[str]:
+    """Yield the keys of deadlines, below one sentence on what they all take."""
+    if not told:
+        return
+    [takes] = {takes for _, _, takes in told}
+    values = takes.removeprefix("Takes ").removesuffix(".")
+    yield f"Each deadline takes {values}, in seconds. By default it is as long as the job needs.\n"
+    yield from (f"* `{key}`: {meaning.removesuffix(DERIVED)}.\n" for key, meaning, _ in told)
 
 
 def _key(key: str, meaning: str, takes: str) -> str:
-    """Return the list item of a key; one whose meaning lists the names that it takes adds only its default."""
-    if "a registered name" in meaning:
-        takes = re.sub(r"^Takes a text that is not empty(, |\.)", "", takes)
+    """Return the list item of a key, without what its meaning or the page's opening says of its values."""
+    if key.endswith(".params"):
+        return f"* `{key}`: {meaning.replace(', by name', '')}\n"
+    choices = re.findall(r"'(\w+)'", takes) if re.match(r"Takes '\w+'", takes) else []
+    are_named = choices and all(re.search(rf"\({choice}[,)]|\b{choice}:", meaning) for choice in choices)
+    if are_named or (key.endswith(".name") and not choices):
+        takes = re.sub(r"^Takes [^,]*(, |\.$)", "", takes)
+    meaning = meaning.replace(": a registered name, or your own as module:Name.", ", by name.")
+    takes = re.sub(r"of at least (\S+) and at most", r"from \1 to", takes)
     return " ".join(filter(None, (f"* `{key}`:", meaning, takes and f"*{takes}*"))) + "\n"
 
 
@@ -295,14 +341,21 @@ def sweep_columns() -> Iterator[str]:
 
 
 def _columns(title: str, meanings: Mapping[str, str]) -> Iterator[str]:
-    yield f"### {title}\n\n| column | unit | meaning |\n| --- | --- | --- |"
+    """Yield a table of columns; those that an earlier table explains at length are only named below it."""
+    has_units = any(columns.unit_of(name) != "–" for name in meanings)
+    head = ["column", "unit", "meaning"] if has_units else ["column", "meaning"]
+    yield f"### {title}\n\n| {' | '.join(head)} |\n|{' --- |' * len(head)}"
+    told_in: dict[str, list[str]] = {}
     for name, meaning in meanings.items():
         unit = columns.unit_of(name)
         first = next((table for table, known in columns.TABLES.items() if known.get(name) == meaning), None)
         if first is not None and title != f"`{first}`" and len(meaning) > LONGEST_REPEATED:
-            meaning = f"as in [`{first}`](#{first})"
-        yield f"| `{name}` | {unit} | {meaning.removesuffix(f', {unit}').removesuffix(f', {unit}s')} |"
-    yield ""
+            told_in.setdefault(first, []).append(f"`{name}`")
+            continue
+        meaning = meaning.removesuffix(f", {unit}").removesuffix(f", {unit}s")
+        yield f"| `{name}` | {unit} | {meaning} |" if has_units else f"| `{name}` | {meaning} |"
+    others = "; ".join(f"{', '.join(known)} as in [`{table}`](#{table})" for table, known in told_in.items())
+    yield f"\nIt also has {others}.\n" if others else ""
 
 
 def notice_codes() -> Iterator[str]:

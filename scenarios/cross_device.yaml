@@ -2,7 +2,7 @@
 name: cross_device
 description: >-
   Cross-device federated averaging: in each of 100 rounds the server samples 100 of 100,000 clients, which have ten
-  samples each. Idle clients cost a round nothing, and the run needs less than 2 GB of memory.
+  samples each. Idle clients cost a round nothing.
 
 protocol:
   name: parameter_server

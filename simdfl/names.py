@@ -54,7 +54,7 @@ KINDS: Mapping[str, Mapping[str, Any]] = {
     **DOCUMENTED,
     "columns": {name: about for table in _COLUMNS.values() for name, about in table.items()},
 }
-NOT_THE_USERS = GIVEN | {"lanes", "steps", "labels", "n_peers", "dataset", "classes"}
+NOT_THE_USERS = GIVEN | {"lanes", "steps", "labels", "n_peers", "dataset", "classes", "initial", "block_time_s"}
 """Parameters that a run gives itself, or that have a scenario key of their own."""
 COMMANDS = {"scenarios": "simdfl run", "sweeps": "simdfl sweep"}
 """The command that takes a name of each of these kinds."""

@@ -11,6 +11,8 @@ from adversaries import ADVERSARIES
 from adversaries.families import FAMILIES
 from simdfl import cli, names
 from simdfl.results.text.plain_text import section_lines, without_markup
+from simdfl.scenario import load
+from simdfl.simulation import build
 
 MARKUP = re.compile(r"`|:(class|func|mod|data|meth):|^\s*-{3,}$|\N{NO-BREAK SPACE}", flags=re.M)
 
@@ -143,3 +145,9 @@ def test_a_parameter_that_is_explained_anew_is_not_inherited_too(monkeypatch: py
 def test_a_scenario_or_sweep_is_shown_with_the_command_that_runs_it(name: str, argument: str) -> None:
     program, *words = listed(name)[0].split()
     assert (program, getattr(cli.make_parser().parse_args(words), argument)) == ("simdfl", name)
+
+
+@pytest.mark.parametrize(("name", "key"), [("cosine", "learning.optimiser.schedule"), ("slots", "chain.source")])
+def test_a_listed_form_is_taken_as_it_stands_although_a_parameter_has_a_key_of_its_own(name, key):
+    form = listed(name, width=200)[0]
+    build(load("quick", [f"{key}={form}"]).scenario)

@@ -92,7 +92,7 @@ _TRAINING = {
     "random_in_evaluation": "A torch module draws random numbers in evaluation too.",
     "schedule_ends_early": "A schedule leaves little to learn with after the run's first half or quarter.",
     "scheduler_missing": "A torch optimiser has a scheduler, and the scenario has no schedule.",
-    "softmax_twice": "The model ends in a softmax, and the loss applies another.",
+    "softmax_twice": "The model ends in a softmax, but losses take logits or log-probabilities.",
     "trained_in_evaluation_mode": "A part of a torch module is trained, but stays in evaluation mode.",
     "untied_embedding": "A pretrained base declares its head tied to its embedding, but the two differ.",
     "unusable_rate": "A rate is too high for an adaptive optimiser, or an outer one shrinks each round's update.",

@@ -37,8 +37,8 @@ def probability_notices(model: Model, params: np.ndarray, data: Dataset) -> Iter
         return
     if outputs.shape[1] > 1 and np.allclose(outputs.sum(axis=1), 1, atol=ROUNDING):
         yield Notice(
-            f"{KEY}: {model.name} returns probabilities, as from a softmax, and the loss applies another, "
-            "which slows learning; return the logits or their log_softmax.",
+            f"{KEY}: {model.name} returns probabilities, as from a softmax, but cross-entropy applies another, "
+            "and NLLLoss expects their logarithms; return the log_softmax of the logits.",
             "softmax_twice",
             KEY,
         )

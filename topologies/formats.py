@@ -221,7 +221,5 @@ PARSERS: dict[str, Callable[[str, str], nx.Graph]] = {
     "gml": _gml,
     "json": read_json_graph,
     "dot": read_dot,
-    "pajek": read_pajek,
-    "matrix_market": read_matrix_market,
     "adjacency_list": read_adjacency_list,
 }

@@ -14,9 +14,9 @@ from topologies.plans import PLAN
 
 BLOCK = 256
 DENSE = 2000
+"""Peers up to which the mixing matrix is written out."""
 SMALL = 64
 """Up to so many peers Python finds all distances before SciPy is imported."""
-"""Peers up to which the mixing matrix is written out."""
 
 
 @dataclass(frozen=True)

@@ -193,13 +193,6 @@ def _client_of(scheduler: Scheduler) -> AbstractContextManager[Any]:
         ) from error
 
 
-@contextmanager
-def connect(scheduler: Scheduler) -> Iterator[tuple[Executor, int, tuple[type[Exception], ...]]]:
-    """Yield an executor on a Dask cluster, the number of its threads, and what it raises for a killed worker."""
-    with join(scheduler) as cluster:
-        yield cluster.executor, cluster.threads(), cluster.endings
-
-
 def worker_version() -> str:
     """Return the version of simdfl that a worker runs, and the revision of its results."""
     return f"{__version__} (revision {revisions()[-1]})"

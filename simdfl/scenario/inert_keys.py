@@ -15,7 +15,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from simdfl.notices import INERT_KEY, Notice
-from simdfl.plugins.protocols import OPTIONAL_KEYS, SHIPPED
+from simdfl.plugins.protocols import SHIPPED
 from simdfl.scenario.applicability import (
     BESIDE_CONTRACTS,
     UNDECLARED,
@@ -29,11 +29,6 @@ from simdfl.scenario.applicability import is_routed as is_routed
 from simdfl.scenario.schema import Scenario
 from simdfl.scenario.sections import Protocol
 from simdfl.support.formatting import listed
-
-USED_BY = {
-    key: tuple(name for name, traits in SHIPPED.items() if key in traits.keys) for key in sorted(OPTIONAL_KEYS)
-}
-"""The shipped protocols that use a key and all below it, where not all do; the longest entry counts."""
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,6 @@ from simdfl.scenario.parsing.conflicts import path_of
 from simdfl.scenario.parsing.edits import edits
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.requests import Request
-from simdfl.scenario.repairs import MOST_CURES as MOST_CURES
 from simdfl.scenario.repairs import Repair, Requirements, Trial, key_of, origin_of, repaired
 from simdfl.scenario.schema import Scenario
 

@@ -17,7 +17,6 @@ from typing import Literal
 
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import data_folder as data_folder
-from simdfl.learning.loaders.downloads import CONNECT_S as CONNECT_S
 from simdfl.learning.loaders.downloads import UnreachableError, download
 from simdfl.learning.loaders.unpacking import unpack
 

@@ -8,7 +8,6 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.inputs.sites import TEST_SPLITS as TEST_SPLITS
 from simdfl.inputs.sites import split_keys
 from simdfl.learning.data import Dataset
 from simdfl.learning.loaders.labels import Labels, listed
@@ -20,14 +19,14 @@ TEST_FRACTION = 0.2
 
 
 def sort_splits(
-    parts: Any, needs_test: bool, has_labels: Callable[[Any], bool] = lambda part: True
+    parts: Mapping[Any, Any], needs_test: bool, has_labels: Callable[[Any], bool] = lambda part: True
 ) -> tuple[dict[Any, Any], dict[Any, Any]]:
     """Return by their keys the training parts, several if each is a user's, and the test part if there is one.
 
     Parameters
     ----------
-    parts : list or dict
-        Of tables or of pairs (x, y). A list of two is a training and a test part.
+    parts : dict
+        Of tables or of pairs (x, y).
     needs_test : bool
         False if test samples are given apart.
     has_labels : callable
@@ -43,8 +42,6 @@ def sort_splits(
     >>> sort_splits({"bern": 1, "chur": 2, "Test": 3}, True)
     ({'bern': 1, 'chur': 2}, {'Test': 3})
     """
-    if not isinstance(parts, Mapping):
-        parts = dict(zip(("train", "test"), parts) if len(parts) == 2 and needs_test else enumerate(parts))
     trained, held = split_keys(parts)
     if not trained:
         raise UserError(f"{WHERE}: has only the splits {listed(held)}; add 'train', or give one of them alone")

@@ -27,7 +27,6 @@ from simdfl.notices import notify
 WHERE = "learning.dataset.params"
 BYTES = 256
 Tokens = Literal["characters", "bytes"]
-Arrays = tuple[np.ndarray, np.ndarray]
 
 SHAKESPEARE = PublishedFile(
     "tiny_shakespeare.txt",
@@ -139,21 +138,6 @@ def _as_dataset(
     samples = windows_by_site(parts, rng, context, stride, test_fraction, n_train, n_test)
     letters = None if tokens == "bytes" else "".join(sorted(set(raw.decode())))
     return Text(name, **samples, n_classes=n_tokens, is_text=True, vocabulary=Alphabet(letters))
-
-
-def split_windows(
-    name: str,
-    numbers: np.ndarray,
-    rng: np.random.Generator,
-    context: int,
-    stride: int | None,
-    test_fraction: float,
-    n_train: int | None,
-    n_test: int | None,
-) -> tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]:
-    """Return x_train, y_train, x_test and y_test of tokens (n,); parameters as in :func:`load_text`."""
-    samples = windows_by_site({name: numbers}, rng, context, stride, test_fraction, n_train, n_test)
-    return samples["x_train"], samples["y_train"], samples["x_test"], samples["y_test"]
 
 
 def windows_by_site(

@@ -22,7 +22,7 @@ from simdfl.results.metrics.figure_columns import (
     OF_RUN,
     OF_SWEEP,
 )
-from simdfl.results.metrics.table_columns import OF_COSTS, OF_DISCLOSURE, OF_EVERY_TABLE, OF_TABLE, OF_UPDATES
+from simdfl.results.metrics.table_columns import OF_DISCLOSURE, OF_EVERY_TABLE, OF_TABLE, OF_UPDATES
 
 RECORDED = "recorded_"
 """Begins the names of the figures that a protocol records itself."""
@@ -39,7 +39,6 @@ DISCLOSURE = meanings(OF_DISCLOSURE)
 BREAKDOWN = meanings(OF_BREAKDOWN)
 LEAKAGE = meanings(OF_LEAKAGE)
 PRIVACY = meanings(OF_PRIVACY)
-COSTS = meanings(OF_COSTS)
 FIGURES = meanings(OF_RUN)
 SWEEP_COLUMNS = meanings(OF_SWEEP)
 OUTCOME_COLUMNS = meanings(OF_OUTCOME)

@@ -7,7 +7,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pyarrow as pa
 from pyarrow import parquet
@@ -26,9 +26,6 @@ from simdfl.results.storage.tables import (
     to_frame,
 )
 from simdfl.scenario.load import read_text
-
-if TYPE_CHECKING:
-    pass
 
 LATER_TABLES = ("partition", "classes", "links", "recorded", "events", "aggregation")
 """Tables that older folders of the same format lack."""

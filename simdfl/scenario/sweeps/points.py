@@ -128,11 +128,6 @@ class Plan:
         """Return the varied values of a run or a point as the tables have them."""
         return self.labels[one.point] if self.labels else one.varied
 
-    @cached_property
-    def former_digest(self) -> str | None:
-        """Return the digest that the sweep had while its names and defaults had their first meaning, if any."""
-        return self.digest_under(FIRST)
-
     def digest_under(self, rules: str) -> str | None:
         """Return the digest that a revision of the rules gives this sweep; None if it refuses the sweep."""
         with following(rules), collecting(), suppress(UserError):

@@ -20,8 +20,9 @@ from simdfl.inputs.named_files import NamedFile, files_in, withheld
 from simdfl.notices import DATA_GUARDS, Notice, as_notice
 from simdfl.plugins.references import Reference, references_in
 from simdfl.releases.revisions import in_force
+from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.locate import Origin, Tree
-from simdfl.scenario.parsing.normalise import tidy
+from simdfl.scenario.parsing.normalise import DATASET, tidy
 from simdfl.scenario.parsing.overrides import baseline_tree
 from simdfl.scenario.schema import Scenario
 
@@ -107,23 +108,17 @@ def _baseline(main: dict[str, Any], name: str) -> dict[str, Any]:
     return {"learning": {"privacy": {"data": "private"}, "dataset": main["baselines"][name]}}  # in doubt
 
 
-def _at(value: Any, key: str) -> Any:
-    for part in key.split("."):
-        value = value.get(part) if isinstance(value, dict) else None
-    return value
-
-
 def _is_private(settings: dict[str, Any]) -> bool:
-    return _at(settings, "learning.privacy.data") not in (None, "public")
+    return value_at(settings, ("learning", "privacy", "data")) not in (None, "public")
 
 
 def _inputs(settings: dict[str, Any]) -> list[Any]:
-    return [*files_in(_at(settings, "learning.dataset")), *_inline_samples(settings).values()]
+    return [*files_in(value_at(settings, DATASET)), *_inline_samples(settings).values()]
 
 
 def _inline_samples(settings: dict[str, Any]) -> dict[str, Any]:
-    params = _at(settings, "learning.dataset.params")
-    if ":" not in str(_at(settings, "learning.dataset.name")) or not isinstance(params, dict):
+    params = value_at(settings, (*DATASET, "params"))
+    if ":" not in str(value_at(settings, (*DATASET, "name"))) or not isinstance(params, dict):
         return {}
     return {
         key: value

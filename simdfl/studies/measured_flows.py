@@ -10,9 +10,9 @@ from collections import defaultdict
 from dataclasses import dataclass
 from itertools import pairwise
 from statistics import median
-from typing import get_type_hints
 
 import networkx as nx
+from pydantic import TypeAdapter
 
 from simdfl.kernel import Environment, Inbox
 from simdfl.kernel.actor import Life
@@ -63,8 +63,7 @@ class Exchange:
 
 def read_exchanges() -> list[Exchange]:
     """Return the recorded rounds."""
-    kinds, rows = get_type_hints(Exchange), read_table("measured_tcp_exchanges.csv")
-    return [Exchange(**{key: kinds[key](value) for key, value in row.items()}) for row in rows]
+    return TypeAdapter(list[Exchange]).validate_python(read_table("measured_tcp_exchanges.csv"))
 
 
 def read_flows() -> dict[Exchange, list[float]]:

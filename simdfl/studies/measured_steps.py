@@ -14,6 +14,7 @@ from statistics import median
 from typing import Any
 
 import networkx as nx
+from pydantic import TypeAdapter
 
 from simdfl.kernel import Environment
 from simdfl.network import Message, Network, Traffic
@@ -55,15 +56,7 @@ class Cell:
 
 def read_cells() -> list[Cell]:
     """Return all recorded measurements."""
-    kinds = {"n_peers": int, "parameters": int, "steps": int}
-    texts = ("condition", "transport", "traffic", "remark")
-    cells = []
-    for row in read_table("measured_tcp_steps.csv"):
-        values: dict[str, Any] = {
-            key: value if key in texts else kinds.get(key, float)(value) for key, value in row.items()
-        }
-        cells.append(Cell(**values))
-    return cells
+    return TypeAdapter(list[Cell]).validate_python(read_table("measured_tcp_steps.csv"))
 
 
 def simulate(cell: Cell, fidelity: str = "event", seed: int = 1) -> float:

@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Any
 
+from pydantic import TypeAdapter
+
 from simdfl.plugins.protocols import known_traits
 from simdfl.studies.measured_steps import FLOPS_PER_S, exchange_times
 from topologies.regions import read_table
@@ -47,10 +49,7 @@ class PublishedRound:
 
 def read_rounds() -> list[PublishedRound]:
     """Return all published rounds."""
-    kinds: dict[str, Any] = {"n_peers": int, "parameters": int, "local_steps": int}
-    kinds |= dict.fromkeys(("compute_s", "up_mbps", "down_mbps", "exchange_s"), float)
-    rows = read_table("published_rounds.csv")
-    return [PublishedRound(**{key: kinds.get(key, str)(value) for key, value in row.items()}) for row in rows]
+    return TypeAdapter(list[PublishedRound]).validate_python(read_table("published_rounds.csv"))
 
 
 def simulate_exchange(published: PublishedRound, is_tuned: bool = False) -> float:

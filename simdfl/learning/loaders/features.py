@@ -21,7 +21,7 @@ from simdfl.errors import UserError
 from simdfl.inputs.yielded import ImageInMode
 from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.pixels import LOSSY_FORMATS, Size, decode_images, is_image
-from simdfl.learning.loaders.splitting import WHERE
+from simdfl.learning.loaders.splitting import WHERE, note_unused
 from simdfl.learning.portable.host_math import mean_and_deviation
 from simdfl.learning.portable.streams import not_portable
 from simdfl.notices import INPUT_NOTE, Notice, notify
@@ -81,8 +81,7 @@ def make_features(
     """
     images = [name for name in frame if is_image(_first(frame[name]))]
     if size is not None and not images:
-        key = f"{WHERE}.params.size"
-        notify(f"{key} has no effect, as no column holds image files.", "unused_parameter", key)
+        note_unused("size", ", as no column holds image files")
     blocks, left_out, filled = [], defaultdict[str, list[Any]](list), []
     rows = np.flatnonzero(is_train)
     if not images and in_force().drops_masks_and_dates:

@@ -18,7 +18,7 @@ from simdfl.learning.data import IGNORED
 from simdfl.learning.loaders.features import OTHER_CURES
 from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.pixels import is_image
-from simdfl.learning.loaders.splitting import WHERE
+from simdfl.learning.loaders.splitting import WHERE, note_unused
 from simdfl.notices import INPUT_NOTE, Notice, collecting, notify
 from simdfl.releases.revisions import in_force
 from simdfl.support.memo import Memo
@@ -186,11 +186,7 @@ def parse_source(content: bytes, name: str, roles: Roles, layout: Mapping[str, A
     else:
         return _read_separated(raw, name, roles, layout)
     for key in stated:
-        notify(
-            f"{WHERE}.params.{key} has no effect on {name}, which is no CSV file.",
-            "unused_parameter",
-            f"{WHERE}.params.{key}",
-        )
+        note_unused(key, f" on {name}, which is no CSV file")
     return source
 
 

@@ -23,7 +23,7 @@ from simdfl.learning.data import Dataset
 from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.named_splits import check_apart, divide
 from simdfl.learning.loaders.pixels import Size
-from simdfl.learning.loaders.splitting import WHERE
+from simdfl.learning.loaders.splitting import WHERE, note_unused
 from simdfl.notices import INPUT_NOTE, Notice, notify
 
 if TYPE_CHECKING:
@@ -112,8 +112,7 @@ def _parts(folders: Mapping[str, NamedFile], roles: Roles, class_folders: ClassF
         title, contents = title_of(folder), contents_of(folder)
         layout = read_layout(list(contents), title, class_folders)
         if layout.kind == "shards" and class_folders is not None:
-            key = f"{WHERE}.params.class_folders"
-            notify(f"{key} has no effect on {title}, which holds tables.", "unused_parameter", key)
+            note_unused("class_folders", f" on {title}, which holds tables")
         used: set[str] = set()
         for part, names in layout.parts.items():
             if layout.kind == "images":

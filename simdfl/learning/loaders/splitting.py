@@ -84,14 +84,16 @@ def hold_out(
     return np.bincount(drawn, minlength=len(order)) > 0
 
 
+def note_unused(parameter: str, why: str) -> None:
+    """Say that a parameter of the data set has no effect; `why` ends the sentence."""
+    key = f"{WHERE}.params.{parameter}"
+    notify(f"{key} has no effect{why}.", "unused_parameter", key)
+
+
 def note_own_test(fraction: float | None) -> None:
     """Say that a test fraction is not used, if one is given beside test samples."""
     if fraction is not None:
-        notify(
-            f"{WHERE}.params.test_fraction has no effect, as test samples are given.",
-            "unused_parameter",
-            f"{WHERE}.params.test_fraction",
-        )
+        note_unused("test_fraction", ", as test samples are given")
 
 
 def split(

@@ -34,7 +34,7 @@ from simdfl.learning.loaders.labels import (
 from simdfl.learning.loaders.pixels import Size
 from simdfl.learning.loaders.row_numbers import row_counters
 from simdfl.learning.loaders.spellings import spelt_alike
-from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, split, user_numbers
+from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, note_unused, split, user_numbers
 from simdfl.learning.portable.host_math import mean_and_deviation
 from simdfl.learning.portable.streams import is_portable
 from simdfl.notices import notify
@@ -102,11 +102,7 @@ def make_dataset(
     x, used = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng), counters, size)
     target_scale = None
     if scale_target and classes:
-        notify(
-            f"{WHERE}.params.scale_target has no effect, as the targets are classes.",
-            "unused_parameter",
-            f"{WHERE}.params.scale_target",
-        )
+        note_unused("scale_target", ", as the targets are classes")
     elif scale_target:
         labels, target_scale = _standardised(labels, ~is_test, roles.label)
     trained_rows = has_label.copy()

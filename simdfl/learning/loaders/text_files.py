@@ -10,6 +10,7 @@ from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.inputs.sites import Files, by_site
 from simdfl.learning.loaders.labels import listed
+from simdfl.learning.loaders.splitting import note_unused
 from simdfl.notices import INPUT_NOTE, notify
 from simdfl.releases.revisions import in_force
 from simdfl.tabular import decode, read_table, unpack
@@ -61,11 +62,7 @@ def _read(file: NamedFile, fields: list[str]) -> bytes:
             "learning.dataset",
         )
     if fields:
-        notify(
-            f"{WHERE}.fields has no effect on {name}, which holds no records.",
-            "unused_parameter",
-            f"{WHERE}.fields",
-        )
+        note_unused("fields", f" on {name}, which holds no records")
     return raw
 
 

@@ -291,14 +291,5 @@ def load_python_reference(
     if is_portable(rng):
         raise not_portable("the data set python_reference, which changes with Python,", "give a text file")
     raw = "\n".join(topics[name] for name in sorted(topics)).encode()
-    return _as_dataset(
-        "python_reference",
-        {"python_reference": raw},
-        rng,
-        tokens,
-        context,
-        stride,
-        test_fraction,
-        n_train,
-        n_test,
-    )
+    name = "python_reference"
+    return _as_dataset(name, {name: raw}, rng, tokens, context, stride, test_fraction, n_train, n_test)

@@ -30,8 +30,9 @@ from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.fields import Path
+from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.locate import Origin, Tree
-from simdfl.scenario.parsing.normalise import PATH_BEGINNINGS
+from simdfl.scenario.parsing.normalise import DATASET, PATH_BEGINNINGS
 from simdfl.scenario.parsing.site_files import matching, told_apart
 
 FILE_KEYS = {"peers.table", "learning.initial_weights"}
@@ -95,16 +96,9 @@ def _names_data(tree: Tree, path: Path) -> bool:
     key = DATA_KEY.fullmatch(".".join(_words(path)))
     if key is None or not key["parameter"]:
         return key is not None
-    name = _dataset_name(tree)
+    name = value_at(tree.value, (*DATASET, "name"))
     is_file = isinstance(name, (NamedFile, list)) or FilePath(str(name)).suffix in ENDINGS
     return is_file or reader_named(name) is not None
-
-
-def _dataset_name(tree: Tree) -> Any:
-    name = tree.value
-    for part in ("learning", "dataset", "name"):
-        name = name.get(part) if isinstance(name, dict) else None
-    return name
 
 
 def _takes_folder(tree: Tree, path: Path) -> bool:
@@ -112,7 +106,7 @@ def _takes_folder(tree: Tree, path: Path) -> bool:
     key = DATA_KEY.fullmatch(".".join(_words(path)))
     if key is None or not key["parameter"]:
         return key is not None
-    name = _dataset_name(tree)
+    name = value_at(tree.value, (*DATASET, "name"))
     if reader := reader_named(name):
         return reader.takes_folders
     return not isinstance(name, str) or not _is_name("learning.dataset.name", name)

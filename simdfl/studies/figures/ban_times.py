@@ -98,9 +98,7 @@ def draw(table: pd.DataFrame) -> Figure:
         left = 1.0 - np.cumsum(jobs) / jobs.sum()
         mean, expected = float(steps @ jobs) / jobs.sum(), float(rows["expected"].iloc[0])
         label = f"m = {m}: mean {mean:.1f}, expected {expected:.1f}"
-        axes.step(
-            steps, left, where="post", color=SHADES[style], dashes=DASHES[style] or (None, None), label=label
-        )
+        axes.step(steps, left, where="post", color=SHADES[style], dashes=DASHES[style], label=label)
         axes.axvline(expected, color=SHADES[style], lw=0.8, ls=":")
     axes.set(xlabel="attacked steps", ylabel="jobs with an attacker left", xlim=(0, 120), ylim=(0, 1.02))
     axes.legend(frameon=False)

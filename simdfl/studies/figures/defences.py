@@ -77,9 +77,7 @@ def draw(table: pd.DataFrame) -> Figure:
         shown = table[table["attack"] == attack].groupby(["defence", "step"])["accuracy"].mean()
         for style, (defence, label) in enumerate(LABELS.items()):
             curve = shown.loc[defence]
-            axes.plot(
-                curve.index, curve, color=SHADES[style], dashes=DASHES[style] or (None, None), lw=1.4, label=label
-            )
+            axes.plot(curve.index, curve, color=SHADES[style], dashes=DASHES[style], lw=1.4, label=label)
         axes.set(title=f"attack: {attack}", xlabel="step", ylim=(0, 1))
     figure.axes[0].set_ylabel("accuracy on test samples")
     figure.axes[1].legend(frameon=False, fontsize=7, loc="lower right")

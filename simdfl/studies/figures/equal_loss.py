@@ -139,8 +139,8 @@ def draw(table: pd.DataFrame) -> Figure:
             if method != TWIN:
                 found = (ratios[width, method, rounds] for rounds in TARGET_ROUNDS)
                 label += ": " + ", ".join("not reached" if one is None else f"{one:.2f}" for one in found)
-            dashes = DASHES[style] or (None, None)
-            axes.plot(curve["finished_s"] / 60, curve["loss"], color=SHADES[style], dashes=dashes, label=label)
+            minutes = curve["finished_s"] / 60
+            axes.plot(minutes, curve["loss"], color=SHADES[style], dashes=DASHES[style], label=label)
         twin = curves[width, TWIN]
         targets = twin[(twin["step"] + 1).isin(TARGET_ROUNDS)]
         axes.plot(targets["finished_s"] / 60, targets["loss"], "o", color=SHADES[0], ms=4)

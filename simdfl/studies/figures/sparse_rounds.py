@@ -137,8 +137,8 @@ def draw(table: pd.DataFrame) -> Figure:
     for axes, (column, label) in zip(figure.subplots(1, 2, sharey=True), panels):
         shown = table.groupby(["method", column])["loss"].mean()
         for style, method in enumerate(METHODS):
-            curve, dashes = shown.loc[method], DASHES[style] or (None, None)
-            axes.plot(curve.index, curve, color=SHADES[style], dashes=dashes, lw=1.4, label=method)
+            curve = shown.loc[method]
+            axes.plot(curve.index, curve, color=SHADES[style], dashes=DASHES[style], lw=1.4, label=method)
         axes.set(xlabel=label)
     figure.axes[1].set(xscale="log")
     figure.axes[0].set_ylabel("loss on test samples")

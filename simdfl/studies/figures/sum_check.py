@@ -98,9 +98,7 @@ def draw(table: pd.DataFrame) -> Figure:
     figure = Figure(figsize=(5.2, 3.0), layout="constrained")
     axes = figure.subplots()
     for style, (count, rows) in enumerate(table.groupby("projections")):
-        axes.plot(
-            rows["shift"], rows["expected"], color=SHADES[style], dashes=DASHES[style] or (None, None), lw=1.0
-        )
+        axes.plot(rows["shift"], rows["expected"], color=SHADES[style], dashes=DASHES[style], lw=1.0)
         axes.plot(rows["shift"], rows["flagged"], MARKERS[style], color=SHADES[style], ms=4, label=f"K = {count}")
     axes.set(
         xscale="log", xlabel="shift, in units of the clipping radius", ylabel="P(V2 flags it)", ylim=(-0.03, 1.03)

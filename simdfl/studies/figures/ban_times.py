@@ -27,17 +27,7 @@ LAG_STEPS = 1
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return how many jobs took how many steps until the last ban, by m, and the chain's expectation.
-
-    Parameters
-    ----------
-    trials : int
-        Simulated jobs for each m.
-    seed : int
-        Of the draws.
-    cache : Path
-        Not used: nothing here takes long.
-    """
+    """Return how many of `trials` jobs took how many steps until the last ban, by m, and the expectation."""
     rows = []
     for m in VALIDATORS:
         counts = Counter(last_ban(m, f"{seed}/{trial}") + LAG_STEPS for trial in range(trials))

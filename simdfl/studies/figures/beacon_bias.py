@@ -54,17 +54,7 @@ output: {{audit: false}}
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return one row per treatment of withheld secrets and source, with exact 95 % intervals.
-
-    Parameters
-    ----------
-    trials : int
-        Protocol runs for each scheme.
-    seed : int
-        Of the first run; the others follow.
-    cache : Path
-        Where finished runs are kept.
-    """
+    """Return one row per treatment of withheld secrets and source, with exact 95 % intervals."""
     rows: list[dict[str, Any]] = []
     for name, choices in CHOICES.items():
         rows.append({"withheld": name, "source": "formula", "rate": FAIR ** (2**choices)})

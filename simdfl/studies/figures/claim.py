@@ -65,17 +65,7 @@ SUPERSCRIPTS = str.maketrans("0123456789", "⁰¹²³⁴⁵⁶⁷⁸⁹")
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return one row for each point of each sweep.
-
-    Parameters
-    ----------
-    trials : int
-        How often to repeat the sweeps, each time with other seeds.
-    seed : int
-        The first seed.
-    cache : Path
-        Where finished runs are kept.
-    """
+    """Return one row for each point of each sweep; these are repeated `trials` times, with other seeds."""
     plans = {name: plan(name, trials, seed) for name in (*SWEEPS, OVERHEAD)}
     jobs = {key: job for found in plans.values() for key, job in found.jobs.items()}
     with ResultCache(cache / "finished.sqlite") as kept:

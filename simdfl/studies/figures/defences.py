@@ -36,16 +36,7 @@ LABELS = {
 def compute(trials: int, seed: int, cache: Path, scenario: Path = SCENARIO) -> pd.DataFrame:
     """Return one row per seed, defence, attack or none, and evaluated step.
 
-    Parameters
-    ----------
-    trials : int
-        Seeds to run, from `seed` on.
-    seed : int
-        The first.
-    cache : Path
-        Where finished runs are kept.
-    scenario : Path
-        With the defences of ``LABELS`` as its run and baselines.
+    The `scenario` has the defences of ``LABELS`` as its run and baselines.
     """
     plan: dict[str, tuple[int, str, str, Scenario]] = {}
     for number in range(seed, seed + trials):

@@ -47,17 +47,7 @@ class Point(NamedTuple):
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return one row per run and evaluation.
-
-    Parameters
-    ----------
-    trials : int
-        Seeds to run, from `seed` on.
-    seed : int
-        The first.
-    cache : Path
-        Where finished runs are kept.
-    """
+    """Return one row per run and evaluation."""
     seeds = range(seed, seed + trials)
     tuning = _run(map(Point._make, product(WIDTHS, ROUNDS, RATES, seeds[:TUNING_SEEDS])), cache)
     best = best_rates(tuning)

@@ -40,6 +40,7 @@ from topologies.bandwidth import sample_bandwidth
 from topologies.regions import assign_regions, load_latency, load_shares, read_table, spread_shares
 
 TRIALS = 3
+"""Messages, or runs, that a row averages."""
 STEP = "measured step"
 FLOW, EXCHANGE = "measured flow", "measured exchange"
 ROUND = "published round"
@@ -55,17 +56,7 @@ STAGES_S = np.linspace(0.04, 0.16, 5)
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return one row per quantity: what is known, what is simulated, and their ratio.
-
-    Parameters
-    ----------
-    trials : int
-        Messages, or runs, that a row averages.
-    seed : int
-        Of all draws.
-    cache : Path
-        Not used.
-    """
+    """Return one row per quantity: what is known, what is simulated, and their ratio."""
     rng = Rng(seed)
     rows = [
         *queue(rng),

@@ -68,17 +68,7 @@ METHODS: dict[str, tuple[str, float, dict[str, Any]]] = {
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return one row per seed, method and evaluation.
-
-    Parameters
-    ----------
-    trials : int
-        Seeds to run, from `seed` on.
-    seed : int
-        The first.
-    cache : Path
-        Where finished runs are kept.
-    """
+    """Return one row per seed, method and evaluation."""
     plan = {(number, name): plan_run(name, number) for number in range(seed, seed + trials) for name in METHODS}
     keys = {which: scenario_digest(run)[:24] for which, run in plan.items()}
     with ResultCache(cache / "finished.sqlite") as kept:

@@ -30,23 +30,14 @@ from simdfl.rng import Rng
 from simdfl.studies.figures.style import DASHES, MARKERS, SHADES
 
 TRIALS = 2000
+"""Directions and projections drawn for each shift."""
 CONTRIBUTORS, SIZE, RADIUS = 16, 256, 1.0
 PROJECTIONS = (1, 2, 4)
 SHIFTS = np.logspace(-6.5, -2.5, 25)
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return one row per shift and K: the share that V2 flags, and the normal curve's.
-
-    Parameters
-    ----------
-    trials : int
-        Directions and projections drawn for each shift.
-    seed : int
-        Of gradients and directions.
-    cache : Path
-        Not used: nothing here takes long.
-    """
+    """Return one row per shift and K: the share that V2 flags, and the normal curve's."""
     settings = ClipSettings(RADIUS, 1e-6, 500, max(PROJECTIONS), 10.0)
     rng = Rng(seed).stream("sum-check")
     spread = 0.5 * RADIUS / np.sqrt(SIZE)

@@ -25,14 +25,12 @@ from simdfl import __version__
 from simdfl.commands.auditing import add_audit, add_export, add_verify_certificate, audit, export, verify
 from simdfl.commands.checking import add_doctor, add_live, doctor, live
 from simdfl.commands.common import DONE, GIVEN_UP, INTERRUPTED, MISTAKE, Parser
-from simdfl.commands.contest import add_contest
-from simdfl.commands.listing import add_list, show_names
-from simdfl.commands.overview import MainParser
+from simdfl.commands.overview import MainParser, add_list, show_names
 from simdfl.commands.pages import add_replay, add_report, parse_steps, replay, report
 from simdfl.commands.running import RESUME_EVERY, TRACES, add_run, run
 from simdfl.commands.studying import add_figures, add_incentives, add_matrix, figures, incentives, matrix
 from simdfl.commands.sweeping import add_sweep, sweep
-from simdfl.commands.teaching import add_lab, lab
+from simdfl.commands.teaching import add_contest, add_lab, lab
 from simdfl.errors import UserError, WrongPlace, on_one_line
 from simdfl.notices import brief_warnings
 from simdfl.releases.old_flags import current_words

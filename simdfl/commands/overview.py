@@ -1,10 +1,12 @@
-"""``simdfl --help``: an example, and the commands by what they are for."""
+"""``simdfl --help`` and ``list``: the commands by what they are for, and what a scenario can name."""
 
 from __future__ import annotations
 
+import argparse
 import shutil
+from typing import Any
 
-from simdfl.commands.common import Parser
+from simdfl.commands.common import DONE, Parser, add_command
 from simdfl.results.text.plain_text import grouped, wrapped
 
 EXAMPLES = {
@@ -53,3 +55,19 @@ class MainParser(Parser):
             *wrapped("simdfl COMMAND --help shows the options of a command.", width),
         ]
         return "\n".join(lines) + "\n"
+
+
+def add_list(commands: Any) -> None:
+    """Add ``simdfl list`` with its arguments."""
+    parser = add_command(
+        commands, "list", show_names, "List what a scenario can name: attacks, aggregators, models, keys, …"
+    )
+    parser.add_argument("what", nargs="?", help="for instance attacks, krum or protocol; without it, an overview")
+
+
+def show_names(arguments: argparse.Namespace) -> int:
+    """Print names and what they mean."""
+    from simdfl.names import listing
+
+    print("\n".join(listing(arguments.what)))
+    return DONE

@@ -81,8 +81,7 @@ def _data_printer(world: World) -> Callable[[], list[Notice]]:
     """Return what prints a run's data and recipe, and returns their notices; it does not hold the data."""
     from rich.console import Console
 
-    from simdfl.results.text.data_sheet import overview_sheet
-    from simdfl.results.text.recipe_sheet import recipe_sheet
+    from simdfl.results.text.data_sheet import overview_sheet, recipe_sheet
     from simdfl.results.text.summary import print_sheet
     from simdfl.scenario.private_data import has_private_run
     from simdfl.simulation.analysis.data_overview import overview_of

@@ -13,9 +13,18 @@ from simdfl.errors import UserError, concerning, nearest
 from simdfl.inputs.named_files import as_published, as_written, map_texts
 from simdfl.notices import Notice, notify
 from simdfl.plugins.spelling import match
-from simdfl.scenario.parsing.arithmetic_fallback import ARITHMETIC, fall_back, is_inherited
 from simdfl.scenario.parsing.conflicts import refusal
 from simdfl.scenario.parsing.error_messages import conflicts_of
+from simdfl.scenario.parsing.fallbacks import (
+    ARITHMETIC,
+    VALIDATORS,
+    add_validators,
+    fall_back,
+    is_inherited,
+    lacks_validators,
+    uses_validators,
+    with_validators_in,
+)
 from simdfl.scenario.parsing.files import find_files
 from simdfl.scenario.parsing.foreign_names import written_out
 from simdfl.scenario.parsing.locate import Tree, read_tree
@@ -26,13 +35,6 @@ from simdfl.scenario.parsing.overrides import apply, baseline_tree, option, pars
 from simdfl.scenario.parsing.peer_count import with_own_peers
 from simdfl.scenario.parsing.recipes import check_optimiser_objects, write_out_recipe
 from simdfl.scenario.parsing.regression_rate import with_regression_rate
-from simdfl.scenario.parsing.validators_fallback import (
-    VALIDATORS,
-    add_validators,
-    lacks_validators,
-    uses_validators,
-    with_validators_in,
-)
 from simdfl.scenario.parsing.yaml_text import dump
 from simdfl.scenario.private_data import seal_samples
 from simdfl.scenario.schema import Scenario, scenario_digest

@@ -4,7 +4,7 @@ import pytest
 
 import simdfl
 from simdfl.results.report.sweep_axes import curves_of
-from simdfl.results.text.rollback import rollback_sentence
+from simdfl.results.text.run_sentences import rollback_sentence
 
 JOB = {
     "name": "undo",

@@ -12,7 +12,7 @@ from simdfl.cli import main
 from simdfl.errors import UserError
 from simdfl.learning.sampling import Batching
 from simdfl.notices import RECIPE_CHECKS
-from simdfl.results.text.recipe_sheet import recipe_sheet
+from simdfl.results.text.data_sheet import recipe_sheet
 from simdfl.scenario import load
 from simdfl.scenario.from_python import load_given
 from simdfl.scenario.load import SHIPPED

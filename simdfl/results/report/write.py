@@ -19,11 +19,10 @@ from simdfl.results.storage.tables import PLANNED_RUNS, RunTables, SweepTables
 from simdfl.results.sweeps.estimates import has_values, twin_of
 from simdfl.results.sweeps.sweep_setup import setup_sentences, setup_sheets
 from simdfl.results.text.answers import answers
+from simdfl.results.text.data_sheet import recipe_sheet
 from simdfl.results.text.html import render
 from simdfl.results.text.next_steps import is_published
 from simdfl.results.text.opening_costs import opening_costs
-from simdfl.results.text.recipe_sheet import recipe_sheet
-from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import (
     attack_sentence,
     by_topic,
@@ -31,6 +30,7 @@ from simdfl.results.text.run_sentences import (
     headline,
     overhead_sentence,
     removal_sentence,
+    rollback_sentence,
     threat_model_sentence,
 )
 from simdfl.results.text.run_sheets import all_sheets

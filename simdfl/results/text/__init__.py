@@ -5,7 +5,7 @@
 * ``answers``, ``cleanness``: the four answers with which a run's report opens; whether its model is clean
 * ``summary``: the full summary, from ``run_sentences``, ``bottleneck`` and ``privacy``
 * ``run_sheets``, ``model_sheets``, ``sweep_sheets``: the shown tables of a run, of its model, and of a sweep
-* ``data_sheet``, ``recipe_sheet``: the tables of a run's data and of its recipe
+* ``data_sheet``: the tables of a run's data and of its recipe
 * ``sweep_findings``, ``sweep_troubles``: the answers with which a sweep's report opens; which runs went wrong
 * ``worst_cases``: a sweep's defences, each under its worst attack
 * ``html``, ``latex``, ``plain_text``: rendering

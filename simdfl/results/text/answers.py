@@ -20,8 +20,7 @@ from simdfl.results.text.headline import (
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
 from simdfl.results.text.opening_costs import opening_costs
-from simdfl.results.text.rollback import rollback_sentence
-from simdfl.results.text.run_sentences import dropped_sentence
+from simdfl.results.text.run_sentences import dropped_sentence, rollback_sentence
 from simdfl.support.formatting import format_duration
 from simdfl.units import ETHER, format_bytes
 

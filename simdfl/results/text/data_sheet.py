@@ -1,4 +1,4 @@
-"""The table of a run's data, for ``--show``, the summary and the report."""
+"""The tables of a run's data and of its recipe, for ``--show``, the summary and the report."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from simdfl.results.storage.tables import RunTables
 from simdfl.support.formatting import NONE
 
 WITHHELD = "The data of a private run are neither shown nor checked for repeated or constant samples."
+RECIPE_HEADINGS = ("who", "steps along", "optimiser", "first rate", "last rate")
 
 
 def data_sheet(tables: RunTables) -> Sheet | None:
@@ -67,3 +68,23 @@ def _note(data: Mapping[str, Any]) -> str:
 def _listed(heading: str, first: Sequence[str], count: int) -> str:
     more = count - len(first)
     return f"{heading}: {', '.join(map(on_one_line, first))}{f' and {more:,} more' if more > 0 else ''}."
+
+
+def recipe_sheet(data: Mapping[str, Any]) -> Sheet | None:
+    """Return the table of the recipe in a run's data figures; None if an earlier release has stored them."""
+    if (recipe := data.get("recipe")) is None:
+        return None
+    rows = [(one["who"], one["along"], one["name"], *one["rates"]) for one in recipe["optimisers"]]
+    epochs = recipe["steps"] * recipe["peers"] * recipe["epochs_an_update"]
+    note = (
+        f"With {number(recipe['peers'])} updates in each of {recipe['steps']:,} steps, the run covers "
+        f"{number(epochs)} epochs of the training set, at batch size {recipe['batch_size']}."
+    )
+    if recipe.get("keeps_moments"):
+        kept = f"for {recipe['period']:,} rounds" if recipe["period"] else "from round to round"
+        note += f" Peers keep their moments {kept}."
+    elif "keeps_moments" in recipe:
+        note += " Peers begin each round without moments."
+    if recipe.get("clip"):
+        note += f" Local gradients are clipped to the norm {recipe['clip']:g}."
+    return Sheet("recipe", "Recipe", RECIPE_HEADINGS, rows, (False, False, False, True, True), note)

@@ -21,10 +21,10 @@ from simdfl.results.text.headline import cost, finding
 from simdfl.results.text.model_sheets import metrics_sheet, samples_sheet, score_name
 from simdfl.results.text.next_steps import after_run, is_published, print_next_steps
 from simdfl.results.text.privacy import privacy_sentence
-from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import (
     disclosure_sentence,
     leakage_sentence,
+    rollback_sentence,
     threat_model_sentence,
     what_ran,
 )

@@ -19,13 +19,16 @@ from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentenc
 from simdfl.results.text.checks import checks_sentence, probability_text, speed_up_sentence
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
-from simdfl.results.text.rollback import rollback_sentence
 from simdfl.support.formatting import percent
 from simdfl.units import format_wei
 
 __getattr__ = moved_from(__name__)
 
 SentenceWriter = Callable[[RunTables], str]
+TOO_LATE = {
+    "final": "; the last invalid gradients were not undone, and simdfl export --settled gives earlier weights.",
+    "settled": "; invalid gradients were already in the settled weights: {cure}.",
+}
 
 
 def headline(tables: RunTables) -> str:
@@ -127,6 +130,23 @@ def removal_sentence(tables: RunTables) -> str:
         f"{figures['honest_banned']} honest {'peer was' if figures['honest_banned'] == 1 else 'peers were'} "
         f"banned, and {figures['honest_unseated']} ejected."
     )
+
+
+def rollback_sentence(tables: RunTables) -> str:
+    """Return what has become of invalid gradients in the main run; nothing if there is no news."""
+    figures = tables.figures(tables.main)
+    remains = figures.get("harm_remains")
+    has_checkers = bool(tables.settings(tables.main).get("protocol.checks"))
+    if figures.get("undone_steps") is not None:
+        which = "Rollbacks" if has_checkers else f"Rollbacks (K = {figures['rollback_steps']})"
+        undone = f"{figures['undone_steps'] or 'none'} of the {figures['steps']} steps"
+        cure = "raise protocol.checks" if has_checkers else "raise protocol.rollback_steps"
+        return f"{which} undid {undone}{TOO_LATE.get(str(remains), '.').format(cure=cure)}"
+    if not remains:
+        return ""
+    if not tables.traits(tables.main).uses("protocol.rollback_steps"):
+        return "Invalid gradients remain in the model."
+    return "Invalid gradients remain in the model; protocol.rollback_steps undoes those that are found."
 
 
 def dropped_sentence(tables: RunTables) -> str:

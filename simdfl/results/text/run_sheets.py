@@ -18,9 +18,8 @@ from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables, short_name
 from simdfl.results.text.acts import is_attack_absent
 from simdfl.results.text.checks import probability_text, speed_up_text
-from simdfl.results.text.data_sheet import data_sheet
+from simdfl.results.text.data_sheet import data_sheet, recipe_sheet
 from simdfl.results.text.model_sheets import TASK_SHEETS, breakdown_sheet, score, score_name, tested_on
-from simdfl.results.text.recipe_sheet import recipe_sheet
 from simdfl.support.formatting import NONE, percent
 from simdfl.units import format_bytes, format_wei, in_one_unit
 

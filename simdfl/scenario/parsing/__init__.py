@@ -6,7 +6,7 @@
 * ``old_keys``, ``foreign_names``: keys of earlier releases, and other libraries' names
 * ``recipes``: torch's optimisers, schedulers and losses as plain settings
 * ``files``, ``site_files``: files that a scenario names
-* ``peer_count``, ``regression_rate``, ``arithmetic_fallback``: defaults that follow from other settings
+* ``peer_count``, ``regression_rate``, ``fallbacks``: defaults that follow from other settings
 * ``error_messages``: the sentence for a value that the schema refuses
 * ``conflicts``, ``misplaced``, ``edits``: refusals as data, cures for what belongs elsewhere, and their edits
 * ``idioms``: other tools' words for our keys

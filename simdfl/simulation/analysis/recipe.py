@@ -75,7 +75,7 @@ def _rates(key: str, optimiser: Any, steps: int) -> list[float]:
 
 
 def recipe_figures(scenario: Scenario, engine: GradientEngine) -> dict[str, Any]:
-    """Return the recipe as JSON values, for :func:`~simdfl.results.text.recipe_sheet.recipe_sheet`."""
+    """Return the recipe as JSON values, for :func:`~simdfl.results.text.data_sheet.recipe_sheet`."""
     steps, rounds, traits = (
         scenario.protocol.steps,
         scenario.learning.local_steps,

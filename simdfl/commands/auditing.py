@@ -3,16 +3,10 @@
 from __future__ import annotations
 
 import argparse
-import signal
 from pathlib import Path
 from typing import Any
 
-from simdfl.commands.common import (
-    add_budget,
-    add_command,
-    add_cores,
-)
-from simdfl.support.interrupts import held
+from simdfl.commands.common import add_budget, add_command, add_cores, importing
 
 
 def add_audit(commands: Any) -> None:
@@ -79,7 +73,7 @@ def _add_provided(parser: argparse.ArgumentParser) -> None:
 
 def audit(arguments: argparse.Namespace) -> int:
     """Audit a run folder."""
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.auditing.command import audit_folder
     return audit_folder(arguments)
 
@@ -95,7 +89,7 @@ def add_verify_certificate(commands: Any) -> None:
 
 def verify(arguments: argparse.Namespace) -> int:
     """Verify a certificate."""
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.auditing.command import verify_certificate
     return verify_certificate(arguments)
 
@@ -123,6 +117,6 @@ def add_export(commands: Any) -> None:
 
 def export(arguments: argparse.Namespace) -> int:
     """Export a run's model."""
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.results.export.command import export_folder
     return export_folder(arguments)

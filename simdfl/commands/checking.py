@@ -4,16 +4,9 @@ from __future__ import annotations
 
 import argparse
 import os
-import signal
 from typing import Any
 
-from simdfl.commands.common import (
-    DONE,
-    GIVEN_UP,
-    add_changes,
-    add_command,
-)
-from simdfl.support.interrupts import held
+from simdfl.commands.common import DONE, GIVEN_UP, add_changes, add_command, importing
 
 
 def add_live(commands: Any) -> None:
@@ -52,12 +45,12 @@ def add_doctor(commands: Any) -> None:
 def doctor(arguments: argparse.Namespace) -> int:
     """Examine this machine, or measure it."""
     if arguments.profile:
-        with held(signal.SIGINT, signal.SIGTERM):
+        with importing():
             from simdfl.learning.measured_device import as_module, measure_device
         print(as_module(measure_device()), end="")
         return DONE
     # The test compiles each program twice, which the cache on disk would skip.
     os.environ.setdefault("JAX_ENABLE_COMPILATION_CACHE", "false")
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.commands.doctor import examine
     return DONE if examine() else GIVEN_UP

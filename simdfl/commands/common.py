@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import argparse
 import io
+import signal
 import sys
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from typing import Any, NoReturn
 
 from simdfl.errors import UserError, on_one_line, printable
+from simdfl.support.interrupts import held
 
 DONE = 0
 GIVEN_UP = 1
@@ -31,6 +34,11 @@ class Parser(argparse.ArgumentParser):
         if unknown:
             self.error(f"unrecognized arguments: {' '.join(unknown)}")
         return found, unknown
+
+
+def importing() -> AbstractContextManager[None]:
+    """Return the context for a command's heavy imports, during which Ctrl-C and SIGTERM wait."""
+    return held(signal.SIGINT, signal.SIGTERM)
 
 
 def add_command(commands: Any, name: str, command: Callable[..., int], what: str, kept: str = "") -> Parser:

@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import hashlib
-import signal
 import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from simdfl.commands.common import importing
 from simdfl.errors import UserError
 from simdfl.live.requirements import require
 from simdfl.notices import Notice
 from simdfl.plugins.own_code import look_in_working_folder
-from simdfl.support.interrupts import held
 
 
 def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out: str | None) -> bool:
     """Run a scenario live, write its folder and print its summary; return whether the job was completed."""
     anvil = require()
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.execution.workers import start_server
         from simdfl.scenario import load
         from simdfl.scenario.contract_terms import HALF_PERCENT
@@ -32,7 +31,7 @@ def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out
         loaded = load(scenario, [*overrides, f"beacon.threshold_percent={HALF_PERCENT}"], seed=seed, out=out)
     look_in_working_folder()
     start_server()  # it imports the peers' libraries while this process imports its own
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.live.running import run_live

@@ -4,18 +4,12 @@ from __future__ import annotations
 
 import argparse
 import re
-import signal
 from contextlib import chdir
 from pathlib import Path
 from typing import Any
 
-from simdfl.commands.common import (
-    DONE,
-    add_budget,
-    add_command,
-)
+from simdfl.commands.common import DONE, add_budget, add_command, importing
 from simdfl.errors import UserError, on_one_line
-from simdfl.support.interrupts import held
 
 
 def add_report(commands: Any) -> None:
@@ -29,7 +23,7 @@ def add_report(commands: Any) -> None:
 def report(arguments: argparse.Namespace) -> int:
     """Write a report."""
     # Elsewhere, as matplotlib follows and prints what a file in the working folder says.
-    with held(signal.SIGINT, signal.SIGTERM), chdir("/"):
+    with importing(), chdir("/"):
         from simdfl.results.report.write import write_report
     page = arguments.out or arguments.folder / "report.html"
     if warning := write_report(arguments.folder, page):
@@ -63,7 +57,7 @@ def add_replay(commands: Any) -> None:
 def replay(arguments: argparse.Namespace) -> int:
     """Write a replay."""
     first, last = parse_steps(arguments.steps)
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.results.replay.write import write_page
         from simdfl.units import format_bytes
     page = arguments.out or arguments.folder / "replay.html"

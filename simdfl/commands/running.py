@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import signal
 import sys
 import time
 from collections.abc import Callable, Mapping
@@ -18,13 +17,13 @@ from simdfl.commands.common import (
     add_command,
     add_cores,
     add_details,
+    importing,
     prepare_workers,
     print_file,
 )
 from simdfl.errors import UserError
 from simdfl.notices import DATA_GUARDS, RECIPE_CHECKS, Notice, as_notice, notify
 from simdfl.plugins.own_code import look_in_working_folder
-from simdfl.support.interrupts import held
 
 if TYPE_CHECKING:
     from simdfl.scenario import Scenario
@@ -123,7 +122,7 @@ def _assemble_main(scenarios: Mapping[str, Scenario]) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Run a scenario and its baselines."""
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.commands.corrections import request_of
         from simdfl.execution.trial import assemble
         from simdfl.scenario import schema_text, show
@@ -159,7 +158,7 @@ def run(arguments: argparse.Namespace) -> int:
     look_in_working_folder()
     if len(scenarios) > 1:
         prepare_workers()
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.execution.checkpoints import Checkpoints, check_cache, checkpoint_folder

@@ -4,19 +4,13 @@ from __future__ import annotations
 
 import argparse
 import importlib
-import signal
 from pathlib import Path
 from typing import Any
 
-from simdfl.commands.common import (
-    DONE,
-    add_command,
-    check_workers,
-)
+from simdfl.commands.common import DONE, add_command, check_workers, importing
 from simdfl.errors import UserError, unknown_name
 from simdfl.plugins.own_code import look_in_working_folder
 from simdfl.studies.figures import NAMES
-from simdfl.support.interrupts import held
 
 
 def add_matrix(commands: Any) -> None:
@@ -44,7 +38,7 @@ def add_matrix(commands: Any) -> None:
 def matrix(arguments: argparse.Namespace) -> int:
     """Run the matrix of attacks and protocols."""
     check_workers(arguments.workers)
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.scenario import load
@@ -87,7 +81,7 @@ def figures(arguments: argparse.Namespace) -> int:
         raise unknown_name("figure", arguments.name, NAMES)
     if arguments.trials is not None and arguments.trials < 1:
         raise UserError(f"--trials: got {arguments.trials}; use at least 1")
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.studies.figures.style import write_figure
 
         figure = importlib.import_module(f"simdfl.studies.figures.{arguments.name}")
@@ -113,7 +107,7 @@ def add_incentives(commands: Any) -> None:
 
 def incentives(arguments: argparse.Namespace) -> int:
     """Print what cheating earns and risks."""
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from contracts_model.incentives import MINUTE_WEI
         from simdfl.studies.incentives import table, verified_stakes
     price_wei = MINUTE_WEI if arguments.compute_wei is None else arguments.compute_wei

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import signal
 from pathlib import Path
 from typing import Any
 
@@ -14,12 +13,12 @@ from simdfl.commands.common import (
     add_cores,
     add_details,
     check_workers,
+    importing,
     prepare_workers,
     print_file,
 )
 from simdfl.errors import UserError
 from simdfl.plugins.own_code import look_in_working_folder
-from simdfl.support.interrupts import held
 
 
 def add_sweep(commands: Any) -> None:
@@ -63,7 +62,7 @@ def sweep(arguments: argparse.Namespace) -> int:
     look_in_working_folder()
     if arguments.scheduler is None and not arguments.dry_run:
         prepare_workers()
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.execution.forecast import plan_sentences
@@ -86,7 +85,7 @@ def sweep(arguments: argparse.Namespace) -> int:
         console.print(sentence, soft_wrap=True, highlight=False, markup=False)
     if arguments.dry_run:
         return DONE
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
         from simdfl.results.text.first_screen import LINES, height
         from simdfl.results.text.sweep_screen import print_sweep

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import argparse
-import signal
 import sys
 from pathlib import Path
 from typing import Any
 
-from simdfl.commands.common import (
-    DONE,
-    add_command,
-)
+from simdfl.commands.common import DONE, add_command, importing
 from simdfl.errors import UserError
-from simdfl.support.interrupts import held
 
 
 def add_lab(commands: Any) -> None:
@@ -67,14 +62,14 @@ def lab(arguments: argparse.Namespace) -> int:
         raise UserError("--set: belongs to --export; on the page itself rules are changed by hand or in its link")
     if not 1 <= arguments.port <= 65_535:
         raise UserError(f"--port {arguments.port}: use a number from 1 to 65535, for instance 8700")
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from simdfl.lab.server import open_lab
     open_lab(arguments.port, arguments.share)
     return DONE
 
 
 def _export_lesson(arguments: argparse.Namespace) -> int:
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.lab.export import export_lesson
@@ -89,7 +84,7 @@ def _export_course(arguments: argparse.Namespace) -> int:
     folder = arguments.export
     if arguments.changes or arguments.lesson is not None:
         raise UserError(f"--export {folder}: --lesson and --set are for one page; let its name end in .html")
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.course.export import export_course
@@ -100,7 +95,7 @@ def _export_course(arguments: argparse.Namespace) -> int:
 
 
 def _mark_answers(file: Path) -> int:
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.lab.marking import mark_answers
@@ -134,7 +129,7 @@ def contest(arguments: argparse.Namespace) -> int:
             raise UserError(f"--{name} {getattr(arguments, name):g}: use a number above 0")
     if arguments.seed < 0:
         raise UserError(f"--seed {arguments.seed}: use a number from 0")
-    with held(signal.SIGINT, signal.SIGTERM):
+    with importing():
         from rich.console import Console
 
         from simdfl.course.contest.player import Budget

@@ -65,21 +65,14 @@ class Facts:
     ----------
     has_remainders : bool
         Whether each gradient builds on the error-feedback residual that its contributor has committed to before.
-    rollback_steps : int
-        K of the job's rollbacks, or 0.
     rollbacks : Rollbacks, optional
-        The job's rule, in place of the one with `rollback_steps`.
+        The job's rule; without it, nothing is rolled back.
     """
 
     def __init__(
-        self,
-        has_remainders: bool = False,
-        rollback_steps: int = 0,
-        has_checkers: bool = False,
-        *,
-        rollbacks: Rollbacks | None = None,
+        self, has_remainders: bool = False, *, has_checkers: bool = False, rollbacks: Rollbacks | None = None
     ) -> None:
-        self.rollbacks = rollbacks or Rollbacks(rollback_steps, has_checkers)
+        self.rollbacks = rollbacks or Rollbacks(0, has_checkers)
         self._has_checkers = has_checkers
         self._has_remainders = has_remainders
         self.steps: dict[int, Step] = defaultdict(Step)

@@ -208,7 +208,7 @@ class Wire:
         genesis = self._training.genesis
         leaves, tree = jax.tree.flatten(genesis.opt_state)
         arrays = [_like(leaf, raw) for leaf, raw in zip(leaves, optimiser, strict=True)]
-        return self._training.restore(_like(genesis.params, params), jax.tree.unflatten(tree, arrays))
+        return self._training.make_state(_like(genesis.params, params), jax.tree.unflatten(tree, arrays))
 
 
 def _payload(content: object) -> Any:

@@ -54,23 +54,14 @@ class ParameterServer(Actor):
         Rule, steps and how long it waits for stragglers.
     device : DeviceProfile
         What aggregation costs.
-    computing_s : float
-        How long the slowest peer computes an update.
     """
 
-    def __init__(
-        self,
-        env: Environment,
-        network: Network,
-        job: BaselineJob,
-        device: DeviceProfile,
-        computing_s: float = 0.0,
-    ) -> None:
+    def __init__(self, env: Environment, network: Network, job: BaselineJob, device: DeviceProfile) -> None:
         super().__init__(env)
         self._network = network
         self._job = job
         self._device = device
-        self.rules = ServerRules(job.wait_s, job.wait_s + computing_s)
+        self.rules = ServerRules(job.wait_s, job.wait_s)
         self.has_clients: Callable[[int], bool] = lambda step: True
         """Whether an honest client is left for a step."""
         self.state = job.training.genesis

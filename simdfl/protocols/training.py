@@ -107,9 +107,10 @@ class Training:
         self._updates = Memo(shared_states(len(params), 64))
         self._evaluations = Memo(64)
         self._made: WeakValueDictionary[int, ModelState] = WeakValueDictionary()
-        self.genesis = self._state(params, optimiser.init(params))
+        self.genesis = self.make_state(params, optimiser.init(params))
 
-    def _state(self, params: np.ndarray, opt_state: Any) -> ModelState:
+    def make_state(self, params: np.ndarray, opt_state: Any) -> ModelState:
+        """Return the state of parameters (d,) and optimiser arrays, with its true digest."""
         params.flags.writeable = False  # all peers share them
         handle = self.engine.put(params, is_frozen=True)
         name = digest_of_pieces(
@@ -126,11 +127,7 @@ class Training:
         rng = PortableRng(rng.seed) if self.engine.model.is_portable else rng
         noise = rng.stream("initial-spread", peer).normal(0.0, self.initial_spread, self.n_parameters)
         params = (self.genesis.params + noise).astype(np.float32)
-        return self._state(params, self.optimiser.init(params))
-
-    def restore(self, params: np.ndarray, opt_state: Any) -> ModelState:
-        """Return the state of parameters (d,) and optimiser arrays that came as bytes, with its true digest."""
-        return self._state(params, opt_state)
+        return self.make_state(params, self.optimiser.init(params))
 
     def _handle(self, state: ModelState) -> bytes:
         """Return the engine's name of a state; it may have dropped the parameters for those of many stretches."""
@@ -408,7 +405,7 @@ class Training:
     def _apply(self, state: ModelState, aggregate: np.ndarray) -> ModelState:
         for witness in self.witnesses:
             witness.confirm()
-        return self._state(*self.optimiser.update(state.params, state.opt_state, aggregate))
+        return self.make_state(*self.optimiser.update(state.params, state.opt_state, aggregate))
 
     def evaluate(self, state: ModelState) -> Evaluation:
         """Return accuracy and loss on the test records."""

@@ -19,7 +19,6 @@ from simdfl.plugins.registry import find
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import MUST_APPLY, marked
 from simdfl.scenario.inert_keys import is_changed
-from simdfl.scenario.sections import Protocol
 
 CHECKED = frozenset(shipped_with("is_checked"))
 ASKED_BY: Mapping[str, frozenset[str]] = {
@@ -41,12 +40,6 @@ COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "send
 """Hooks that conceal or measure an attack; they count as the attack only if it overrides no other."""
 
 IGNORED = frozenset(dir(object)) | {"gradient", "batch_poison", "is_attacking", "coalition", "MARGIN", "parts"}
-
-REFUSED = tuple(marked(Protocol, MUST_APPLY))
-"""Keys of the section ``protocol`` that are refused if no protocol that runs can use them.
-
-All other keys without effect get a notice, see :mod:`simdfl.scenario.inert_keys`.
-"""
 
 
 def changes(attack: type[Behaviour], base: type[Behaviour]) -> frozenset[str]:
@@ -113,7 +106,8 @@ def concerns(name: str, protocols: Iterable[str] = SHIPPED, exchange: str = "who
 def without_effect(scenario: Scenario, others: Iterable[str] = ()) -> Iterator[tuple[str, frozenset[str]]]:
     """Yield a sentence for each setting that the scenario's protocol ignores, with the protocols that use it.
 
-    These are sought among the shipped ones and `others`.
+    These are sought among the shipped ones and `others`. Keys that are not marked ``MUST_APPLY`` only get a
+    notice, see :mod:`simdfl.scenario.inert_keys`.
     """
     protocol = scenario.protocol.name
     known = {name: traits for name in (*SHIPPED, *others, protocol) if (traits := traits_if_valid(name))}

@@ -63,7 +63,7 @@ class World:
     """All parts of a run.
 
     ``slowest`` is how many times as long the slowest peer computes as its device says. ``others`` are actors
-    besides the peers, ``messages`` what the peers have signed, ``notices`` what the user should know.
+    besides the peers, ``notices`` what the user should know.
     ``collect`` makes the result from a run that has ended, and from the words that say how.
     """
 
@@ -80,7 +80,6 @@ class World:
     manifest: dict[str, Any] = field(default_factory=dict)
     chains: Chains | None = None
     others: list[Any] = field(default_factory=list)
-    messages: list[Any] = field(default_factory=list)
     job: Job | None = None
     timeline: Timeline | None = None
     publication: Publication | None = None

@@ -318,7 +318,9 @@ class GradientEngine:
             slot.begun, slot.correction = moments, correction
             self._pending.append(slot)
         self._memo[key] = slot
-        _touch(self._memo, key, self.capacity)
+        self._memo.move_to_end(key)
+        while len(self._memo) > self.capacity:
+            self._memo.popitem(last=False)
         return GradientHandle(self.flush, slot)
 
     def as_correction(self, correction: np.ndarray | None) -> np.ndarray | None:
@@ -359,25 +361,17 @@ class GradientEngine:
 
     def evaluate(self, params: np.ndarray) -> Evaluation:
         """Return accuracy and loss of parameters (d,) on the test samples."""
-        measure = self.model.objective.metrics
-        if measure is not None:
+
+        def score() -> tuple[float, float]:
             model = for_inference(self.model, params, self.dataset)
-            outputs = self._outputs(model, params)
-            metrics = measure(self.dataset.in_own_unit(outputs), self.dataset.in_own_unit(self.dataset.y_test))
-            return Evaluation(
-                next(iter(metrics.values())),
-                accuracy_and_loss(model, params, self._test, self._test_threads)[1],
-                metrics,
-            )
+            return accuracy_and_loss(model, params, self._test, self._test_threads)
 
-        def score() -> bytes:
-            return SCORE.pack(
-                *accuracy_and_loss(
-                    for_inference(self.model, params, self.dataset), params, self._test, self._test_threads
-                )
-            )
-
-        return Evaluation(*SCORE.unpack(self.store.get("evaluation", [params.tobytes()], score)))
+        if (measure := self.model.objective.metrics) is None:
+            stored = self.store.get("evaluation", [params.tobytes()], lambda: SCORE.pack(*score()))
+            return Evaluation(*SCORE.unpack(stored))
+        outputs = self.test_outputs(params)
+        metrics = measure(self.dataset.in_own_unit(outputs), self.dataset.in_own_unit(self.dataset.y_test))
+        return Evaluation(next(iter(metrics.values())), score()[1], metrics)
 
     def evaluate_on(self, params: np.ndarray, indices: np.ndarray) -> Evaluation:
         """Return accuracy and loss of parameters (d,) on the training samples at `indices` (k,)."""
@@ -392,9 +386,7 @@ class GradientEngine:
 
     def test_outputs(self, params: np.ndarray) -> np.ndarray:
         """Return the outputs (n_test, n_classes) of parameters (d,) for the test samples."""
-        return self._outputs(for_inference(self.model, params, self.dataset), params)
-
-    def _outputs(self, model: Model, params: np.ndarray) -> np.ndarray:
+        model = for_inference(self.model, params, self.dataset)
         return self._by_test_piece(lambda x, _: kernels.predict(local(model), params, x))
 
     def _by_test_piece(self, compute: Callable[[jax.Array, jax.Array], jax.Array]) -> np.ndarray:
@@ -593,13 +585,6 @@ def request_key(
 
 def _digest(moments: Any) -> bytes:
     return sha256(b"".join(encode_leaf(leaf) for leaf in jax.tree.leaves(moments)))
-
-
-def _touch(cache: OrderedDict, key: object, capacity: int) -> None:
-    """Mark `key` as the most recently used and drop the oldest beyond `capacity`."""
-    cache.move_to_end(key)
-    while len(cache) > capacity:
-        cache.popitem(last=False)
 
 
 def _check(model: Model, dataset: Dataset, batch_size: int, memo: int, states: int) -> None:

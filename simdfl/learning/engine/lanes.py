@@ -46,16 +46,11 @@ _subtract_portably = portable(jnp.subtract)
 
 
 def arithmetic_flags() -> str:
-    """Return the environment's ``XLA_FLAGS`` but for the number of devices, which :func:`threads` counts."""
+    """Return the environment's ``XLA_FLAGS`` but for the number of devices, which counts as threads."""
     flags = xla_flags()
     if COUNT_FLAG not in flags:
         return flags
     return " ".join(flag for flag in flags.split() if not flag.startswith(COUNT_FLAG))
-
-
-def threads() -> str:
-    """Return how many threads XLA computes with; on a CPU it has at least one for each device."""
-    return operation_threads()
 
 
 def environment() -> dict[str, str]:
@@ -64,7 +59,7 @@ def environment() -> dict[str, str]:
         "backend": jax.default_backend(),
         "device": jax.devices()[0].device_kind,
         "machine": platform.machine(),
-        "threads": threads(),
+        "threads": operation_threads(),
         "xla_flags": arithmetic_flags() + (" jax_enable_x64" if jax.config.read("jax_enable_x64") else ""),
         "jax": jax.__version__,
         "jaxlib": jaxlib.__version__,

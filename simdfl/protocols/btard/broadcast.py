@@ -54,9 +54,8 @@ class BtardJob:
     validators: int
     minimum_peers: int
     commit_s: float
-    aggregate_s: float
     reveal_s: float
-    report_s: float
+    """For parts, aggregates, the coin toss and reports."""
     vote_s: float
     genuine: Memo = field(default_factory=lambda: Memo(1 << 10), repr=False)
     is_paired: bool = False

@@ -51,7 +51,7 @@ class ButterflyClip:
         """Aggregate the own part by CenteredClip, broadcast its hash and send it; return all owners' hashes."""
         turn = self._peer.turn(record)
         missing = yield from self._peer.await_all(
-            "PART", record.contributors, lambda: self._missing_parts(record), self._job.aggregate_s / 2
+            "PART", record.contributors, lambda: self._missing_parts(record), self._job.reveal_s / 2
         )
         yield self._peer.spend("hash", self._peer.device.hash_s(self._peer.inputs_bytes(record)))
         accused = self._peer.behaviour.eliminates(turn, missing)
@@ -61,7 +61,7 @@ class ButterflyClip:
             yield self._peer.spend("aggregation", self._peer.aggregation_s(record))
             self._publish_aggregate(record, turn)
         known = set(self._peer.active)  # a complaint holds also if its peer turns out to have gone offline
-        said = yield from self._peer.hear_all("AGGREGATE", self._job.aggregate_s)
+        said = yield from self._peer.hear_all("AGGREGATE", self._job.reveal_s)
         for peer in [peer for peer, value in said.items() if not isinstance(value, bytes)]:
             if said[peer] not in known:
                 self._peer.remove(peer, "banned", "sent neither an aggregate nor a complaint")
@@ -122,10 +122,10 @@ class ButterflyClip:
                         values[owner] = value
             return [owner for owner in hashes if owner not in values]
 
-        lacking = yield from self._peer.await_all(slot, hashes.keys(), missing, self._job.aggregate_s / 2)
+        lacking = yield from self._peer.await_all(slot, hashes.keys(), missing, self._job.reveal_s / 2)
         accused = self._peer.behaviour.eliminates(self._peer.turn(record), lacking)
         self._peer.say("RECEIVED", int(accused[0]) if accused else ())
-        said = yield from self._peer.hear_all("RECEIVED", self._job.aggregate_s)
+        said = yield from self._peer.hear_all("RECEIVED", self._job.reveal_s)
         self.eliminate(said, "its aggregate did not arrive")
         record.aggregates = [values.get(owner) for owner in record.owners]
 

@@ -60,7 +60,7 @@ class Verifier:
                 self._peer.say("REPORT", make_report(self._job.math.owners(record.owners), *numbers))
         else:
             self._peer.say("REPORT", ())
-        said = yield from self._peer.hear_all("REPORT", self._job.report_s)
+        said = yield from self._peer.hear_all("REPORT", self._job.reveal_s)
         owners, count = self._job.math.owners(record.owners), self._job.math.settings.projections
         for peer in [peer for peer in record.contributors if peer in said]:
             if isinstance(said[peer], Report) and said[peer].is_well_formed(owners, count):

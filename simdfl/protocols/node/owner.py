@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from simpy.events import Process
-
 from simdfl.kernel.actor import Life
 from simdfl.notices import notify
 from simdfl.protocols.node.contents import Exact
@@ -22,7 +20,6 @@ class NodeOwner(NodePeer):
 
     generator = "serve"
     default_marker = Exact
-    life: Process
 
     def __init__(self, *base: Any) -> None:
         super().__init__(*base)
@@ -54,11 +51,6 @@ class NodeOwner(NodePeer):
         if method == "put" and self._uploading_step != self.step:  # error feedback is by a step's uploads
             self._uploading_step = self.step
             self.outbox.begin_step()
-
-    def start(self) -> Process:
-        """Begin to administer."""
-        self.life = super().start()
-        return self.life
 
     def has_crashed(self, step: int) -> bool:
         """Return False."""

@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import Any, ClassVar
 
 import numpy as np
-from simpy.events import Event
+from simpy.events import Event, Process
 
 from contracts_model.deployment import Call
 from simdfl.chain.own_contracts import EventClient
@@ -40,6 +40,7 @@ class NodePeer(NodeHost):
     """A peer that lives as a user's generator says; it takes the arguments of its base."""
 
     chain: EventClient
+    life: Process
     generator: ClassVar[str] = "run"
     """The method of the node that it runs."""
     own_life: Any = None
@@ -67,6 +68,11 @@ class NodePeer(NodeHost):
         return Passes(self, self.computer)
 
     # ---- its life
+
+    def start(self) -> Process:
+        """Begin to live."""
+        self.life = super().start()
+        return self.life
 
     def run(self) -> Life:
         """Resume the user's generator until it ends, or until the peer crashes.

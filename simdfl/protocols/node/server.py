@@ -26,15 +26,9 @@ class NodeServer(NodePeer):
 
     generator = "serve"
     default_marker = Exact
-    life: Process
     rules: ServerRules
     _has_measured = False
     _announced: tuple[int, Sequence[GradientHandle]] = -1, ()
-
-    def start(self) -> Process:
-        """Begin to serve."""
-        self.life = super().start()
-        return self.life
 
     @cached_property
     def _honest_clients(self) -> HonestClients:

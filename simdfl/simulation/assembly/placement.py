@@ -237,9 +237,3 @@ def _idle_dropouts(world: World) -> Iterator[Notice]:
                     "unused_in_run",
                     key,
                 )
-
-
-def offline_s(device: Device | None, until_s: float) -> float:
-    """Return for how long the table has taken a peer off the network before some time."""
-    spans = [] if device is None else merged(device.offline)
-    return float(sum(max(0.0, min(end_s, until_s) - begin_s) for begin_s, end_s in spans))

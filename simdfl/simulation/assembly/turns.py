@@ -64,10 +64,10 @@ def make_changes(scenario: Scenario, coalition: Coalition, n_parameters: int) ->
         behaviour = _make(turn, f"turns.{index}", coalition, n_parameters)
         if is_own(turn.becomes):
             check_decisions(behaviour, n_parameters)
-        changes.append((index, Changed(turn.peer, turn.step, behaviour, index)))
-    changes.sort(key=lambda change: change[1].step)
+        changes.append(Changed(turn.peer, turn.step, behaviour, index))
+    changes.sort(key=lambda change: change.step)
     _check_majority(scenario, coalition.members, changes)
-    return [change for _, change in changes]
+    return changes
 
 
 def turning_byzantine(changes: Sequence[Changed], steps: int) -> set[int]:
@@ -90,13 +90,11 @@ def _make(turn: PeerTurn, where: str, coalition: Coalition, n_parameters: int) -
     raise UserError(f"{where}.becomes: {turn.becomes} must be a subclass of Byzantine or Fault")
 
 
-def _check_majority(
-    scenario: Scenario, byzantine: frozenset[int], changes: Sequence[tuple[int, Changed]]
-) -> None:
+def _check_majority(scenario: Scenario, byzantine: frozenset[int], changes: Sequence[Changed]) -> None:
     """Refuse the first change that makes half of the contributors Byzantine, or all where peers do not vote."""
     weight = 2 if traits_of(scenario.protocol.name).is_checked else 1
     present, lying, validators = set(range(scenario.peers.count)), set(byzantine), scenario.validators
-    for index, change in changes:
+    for change in changes:
         was_lying = change.peer in lying
         if isinstance(change.behaviour, Byzantine):
             lying.add(change.peer)
@@ -107,8 +105,8 @@ def _check_majority(
             continue
         if not was_lying and weight * len(lying) >= len(present) - validators:
             raise UserError(
-                f"turns.{index}: {len(lying)} Byzantine peers of {len(present)}, of whom {validators} validate, "
-                "could steer the job; leave this turn out, or use more peers"
+                f"turns.{change.index}: {len(lying)} Byzantine peers of {len(present)}, of whom {validators} "
+                "validate, could steer the job; leave this turn out, or use more peers"
             )
 
 

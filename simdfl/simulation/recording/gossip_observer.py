@@ -99,7 +99,7 @@ class GossipObserver(Observer):
         row["finished_s"] = now_s
         self._read_meter(event.step)
         row["models"][event.state] += not is_first
-        if self._is_evaluated(event.step):
+        if self.is_evaluated(event.step):
             row |= self._figures(event, state)
         if event.step == self._last:
             self._done.add(event.peer)
@@ -109,9 +109,6 @@ class GossipObserver(Observer):
         if is_first and self._progress is not None:
             self._progress(event.step, now_s, row["accuracy"], self.removed_count)
 
-    def _is_evaluated(self, step: int) -> bool:
-        return step % self._every == 0 or step == self._last
-
     def _takes_part(self, peer: int) -> bool:
         return peer in self._done or self.is_alive is None or self.is_alive(peer)
 
@@ -119,7 +116,7 @@ class GossipObserver(Observer):
         """Evaluate the present models of these peers, for each step that they have now made on average."""
         assert self.peer_states is not None
         made = sum(self._made[peer] for peer in peers) // max(1, len(peers))
-        for step in filter(self._is_evaluated, range(self._next_moment, made)):
+        for step in filter(self.is_evaluated, range(self._next_moment, made)):
             figures = self._evaluate([self.peer_states(peer) for peer in peers]) | {"s": self._last_made_s}
             self._moments[step] = {f"snapshot_{name}": value for name, value in figures.items()}
         self._next_moment = max(self._next_moment, made)

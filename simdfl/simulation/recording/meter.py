@@ -69,7 +69,3 @@ class Meter:
         for block in () if self._chain is None else self._chain.blocks[len(self._gas) - 1 : height]:
             self._gas.append(self._gas[-1] + block.gas_used - block.outside_gas)
         return dict(zip(COSTS, (sent / self._count, busy_s / self._count, self._gas[height])))
-
-    def costs(self) -> dict[int, Row]:
-        """Return the cumulative costs by step."""
-        return {step: self.costs_of(step) for step in self._readings}

@@ -49,51 +49,40 @@ class Btard(Setup):
         return dict.fromkeys(("commit_s", "reveal_s", "vote_s"), need)
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
-        """Add the peers."""
-        add_btard(world, rng, seats, store)
-
-
-def add_btard(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
-    """Add the peers of BTARD.
-
-    Raises
-    ------
-    UserError
-        If the scenario asks for something that the published protocol does not have.
-    """
-    scenario = world.scenario
-    check_btard(scenario)
-    if world.training.packing.feedback:
-        raise UserError(
-            "learning.compression.error_feedback: nobody in btard sees what an update left out before; "
-            "set it to 0, or use the protocol verified"
+        """Add the peers, unless the scenario asks for something that the published protocol does not have."""
+        scenario = world.scenario
+        check_btard(scenario)
+        if world.training.packing.feedback:
+            raise UserError(
+                "learning.compression.error_feedback: nobody in btard sees what an update left out before; "
+                "set it to 0, or use the protocol verified"
+            )
+        p, longest_s = scenario.protocol, deadlines(scenario)
+        radius = p.clip_radius / math.sqrt(
+            scenario.peers.count
+        )  # that of a part, as parts are about equally long
+        settings = ClipSettings(radius, TOLERANCE, MOST_ITERATIONS, PROJECTIONS, p.max_deviation)
+        parts = PartMath(settings)
+        parts.store = store
+        run = digest("simdfl/btard", world.training.genesis.digest, rng.key("run"))
+        addresses = [seat.keypair.address for seat in seats]
+        job = BtardJob(
+            world.training,
+            parts,
+            Messenger(run, addresses),
+            rng,
+            world.observer,
+            p.steps,
+            p.validators,
+            FEWEST_PEERS,
+            commit_s=float(longest_s["commit_s"]),
+            reveal_s=float(longest_s["reveal_s"]),
+            vote_s=float(longest_s["vote_s"]),
+            is_paired=scenario.beacon.paired,
         )
-    p, longest_s = scenario.protocol, deadlines(scenario)
-    radius = p.clip_radius / math.sqrt(scenario.peers.count)  # that of a part, as parts are about equally long
-    settings = ClipSettings(radius, TOLERANCE, MOST_ITERATIONS, PROJECTIONS, p.max_deviation)
-    parts = PartMath(settings)
-    parts.store = store
-    run = digest("simdfl/btard", world.training.genesis.digest, rng.key("run"))
-    addresses = [seat.keypair.address for seat in seats]
-    job = BtardJob(
-        world.training,
-        parts,
-        Messenger(run, addresses),
-        rng,
-        world.observer,
-        p.steps,
-        p.validators,
-        FEWEST_PEERS,
-        commit_s=float(longest_s["commit_s"]),
-        aggregate_s=float(longest_s["reveal_s"]),
-        reveal_s=float(longest_s["reveal_s"]),
-        report_s=float(longest_s["reveal_s"]),
-        vote_s=float(longest_s["vote_s"]),
-        is_paired=scenario.beacon.paired,
-    )
-    world.peers.extend(BtardPeer(seat, job) for seat in seats)
-    let_relays_meddle(world)
-    world.late_notices.append(lambda: _unreached_deviation(p.max_deviation, parts.farthest))
+        world.peers.extend(BtardPeer(seat, job) for seat in seats)
+        let_relays_meddle(world)
+        world.late_notices.append(lambda: _unreached_deviation(p.max_deviation, parts.farthest))
 
 
 def _unreached_deviation(most: float, farthest: float) -> Iterator[Notice]:

@@ -44,47 +44,36 @@ class GossipSgd(Setup):
         return {"reveal_s": need_to_send(world, copies=world.network.most_neighbours)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
-        """Add the peers."""
-        add_gossip(world, rng, seats)
+        """Add the peers, unless the rule or the partners cannot work here."""
+        scenario, training = world.scenario, world.training
+        gossip = scenario.protocol.gossip
+        partners = make_partners(gossip.partners, world.network.overlay, gossip.degree, rng)
+        _check_partners(world, gossip.partners)
+        job = GossipJob(
+            training,
+            StepEngine(training.optimiser, training.engine.model.lanes),
+            make_rules(world, partners),
+            partners,
+            gossip.order,
+            scenario.protocol.steps,
+            scenario.peers.count,
+            float(deadlines(scenario)["reveal_s"]),
+            rng,
+            world.observer,
+            RowBuffer(training.n_parameters),
+        )
+        kind: Any = GossipSgdPeer if world.traits.is_synchronous else AsyncGossipPeer
+        world.peers.extend(kind(seat, job) for seat in seats)
+        world.notices += _weak_combinations(world)
+        world.notices += unused_weights(world, world.traits.is_synchronous)
+        if not world.traits.is_synchronous:
+            world.late_notices.append(lambda: _unmerged_models(job.peers))
 
 
 class AsyncGossip(GossipSgd):
     """GoSGD: every peer trains at its own pace, and pushes its model to one random neighbour after each step."""
 
     traits = SHIPPED["async_gossip"]
-
-
-def add_gossip(world: World, rng: Rng, seats: list[Seat]) -> None:
-    """Add the peers of a gossip protocol.
-
-    Raises
-    ------
-    UserError
-        If the rule or the partners cannot work here.
-    """
-    scenario, training = world.scenario, world.training
-    gossip = scenario.protocol.gossip
-    partners = make_partners(gossip.partners, world.network.overlay, gossip.degree, rng)
-    _check_partners(world, gossip.partners)
-    job = GossipJob(
-        training,
-        StepEngine(training.optimiser, training.engine.model.lanes),
-        make_rules(world, partners),
-        partners,
-        gossip.order,
-        scenario.protocol.steps,
-        scenario.peers.count,
-        float(deadlines(scenario)["reveal_s"]),
-        rng,
-        world.observer,
-        RowBuffer(training.n_parameters),
-    )
-    kind: Any = GossipSgdPeer if world.traits.is_synchronous else AsyncGossipPeer
-    world.peers.extend(kind(seat, job) for seat in seats)
-    world.notices += _weak_combinations(world)
-    world.notices += unused_weights(world, world.traits.is_synchronous)
-    if not world.traits.is_synchronous:
-        world.late_notices.append(lambda: _unmerged_models(job.peers))
 
 
 def _weak_combinations(world: World) -> Iterator[Notice]:

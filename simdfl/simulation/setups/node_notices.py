@@ -46,28 +46,24 @@ def node_notices(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[N
 
 
 def _unused_settings(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[Notice]:
+    def unused(key: str, use: str, label: str = "") -> Notice:
+        return Notice(f"{label or key} has no effect in this run: {job.name} never {use}.", "unused_in_run", key)
+
     for section, use in USED_THROUGH.items() if len(job.skipped) < job.steps else ():
         if traits.uses(section) and section not in job.used and is_changed(scenario, section):
-            yield Notice(
-                f"{section} has no effect in this run: {job.name} never {use}.", "unused_in_run", section
-            )
+            yield unused(section, use)
     for decision, use in ASKED_THROUGH.items():
         without = replace(traits, decisions=traits.decisions - ({decision} - job.used))
         for key, name in idle_behaviours(scenario, without, "adversaries", "faults").items():
             if affects(name, traits):
-                yield Notice(
-                    f"{key} ({name}) has no effect in this run: {job.name} never {use}.", "unused_in_run", key
-                )
+                yield unused(key, use, f"{key} ({name})")
     is_private_in_vain = job.has_private_data and privacy_needs_recomputing(scenario.learning)
     if is_private_in_vain and "validation" not in job.used and is_own(scenario.protocol.name):
-        key = "learning.privacy.data"
-        yield Notice(f"{key} has no effect in this run: {job.name} never recomputes.", "unused_in_run", key)
+        yield unused("learning.privacy.data", "recomputes")
     if not traits.is_star and job.used.isdisjoint({"sends_part", "network.gossip"}):
         keys = [f"network.schedule.{i}.split" for i, spell in enumerate(scenario.network.schedule) if spell.split]
         for key in keys + ["network.routing"] * is_routed(scenario):
-            yield Notice(
-                f"{key} has no effect in this run: {job.name} never sends to a peer.", "unused_in_run", key
-            )
+            yield unused(key, "sends to a peer")
 
 
 def _likely_mistakes(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[Notice]:

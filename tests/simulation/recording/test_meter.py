@@ -17,14 +17,14 @@ def test_the_gas_of_background_demand_is_no_cost_of_the_job():
     for step, (own, outside) in enumerate([(50_000, 21_000), (30_000, 900_000)]):
         chain.blocks.append(SimpleNamespace(gas_used=own + outside, outside_gas=outside))
         meter.read(step)
-    assert [row["gas"] for row in meter.costs().values()] == [50_000, 80_000]
+    assert [meter.costs_of(step)["gas"] for step in (0, 1)] == [50_000, 80_000]
 
 
 def test_no_gas_is_spent_before_the_first_block_or_without_a_chain():
     for chain in (None, SimpleNamespace(blocks=[])):
         meter, _, _ = make_meter(2, chain)
         meter.read(0)
-        assert meter.costs() == {0: {"sent_bytes": 0, "busy_s": 0, "gas": 0}}
+        assert meter.costs_of(0) == {"sent_bytes": 0, "busy_s": 0, "gas": 0}
 
 
 def test_bytes_and_work_are_means_over_the_honest_peers():
@@ -34,4 +34,4 @@ def test_bytes_and_work_are_means_over_the_honest_peers():
         peers[0].on_charge(2.0)
         peers[-1].on_charge(5.0)
         meter.read(0)
-        assert meter.costs() == {0: {"sent_bytes": 1001 / n_peers, "busy_s": 7 / n_peers, "gas": 0}}
+        assert meter.costs_of(0) == {"sent_bytes": 1001 / n_peers, "busy_s": 7 / n_peers, "gas": 0}

@@ -82,8 +82,6 @@ class Deployment:
 
     Parameters
     ----------
-    terms : Terms
-        The manifest.
     host : Host
         Precompiles.
     balances : dict of bytes to int
@@ -188,8 +186,6 @@ class Deployment:
 
         Parameters
         ----------
-        call : Call
-            What is called.
         timestamp_s : int
             Time of the block.
         gas_limit : int

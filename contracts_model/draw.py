@@ -197,13 +197,9 @@ def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: i
 
     Parameters
     ----------
-    run : bytes
-        The run.
     randomness : bytes
         The output that opened `step`. The contributor did not know it when it dealt its secrets, so it could not
         grind them to excuse invalid gradients. A secret that was dealt later does not count.
-    step : int
-        The step.
     secret : int
         Its secret for ``canary_output(step)``. Everybody else learns it when the gradient has been checked.
     permille : int

@@ -119,10 +119,6 @@ class Verifier:
         context_bytes : int
             Length of the context, at most 128.
 
-        Returns
-        -------
-        int
-
         Raises
         ------
         ValueError

@@ -74,10 +74,6 @@ def prove(
         The common logarithm.
     seed : bytes
         32 secret bytes.
-
-    Returns
-    -------
-    DleqProof
     """
     statement = _statement(group, "simdfl/dleq", context, (g1, g2), (h1, h2))
     e, responses = sigma.prove(statement, [x % group.order], seed)

@@ -41,7 +41,6 @@ class Cluster:
 
     Parameters
     ----------
-    client : distributed.Client
     say : callable
         Is told, once each, why the jobs have to wait.
     """

@@ -61,7 +61,6 @@ def run_scenarios(
 
     Parameters
     ----------
-    scenarios : mapping of str to Scenario
     console : Console, optional
         Shows the progress.
     checkpoints : Checkpoints, optional

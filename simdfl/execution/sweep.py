@@ -56,7 +56,6 @@ def run_sweep(
 
     Parameters
     ----------
-    plan : Plan
     folder : Path, optional
         Where finished runs are found and kept; without it they are in memory only.
     workers, scheduler, console

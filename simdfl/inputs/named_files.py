@@ -45,7 +45,6 @@ class Found:
         Where it was found; None if nowhere.
     digest : str
         SHA-256 in hex of its content; empty if it was not found.
-    size_bytes : int
     content : bytes or None
         Of a small file, or of one that is only in memory.
     remark : str
@@ -187,7 +186,6 @@ def look_for(
     ----------
     written : str
         A relative or absolute path; ``~`` and the backslashes of Windows are understood.
-    folders : sequence of Path
     data : Path, optional
         The data folder, which comes last.
     check : callable, optional

@@ -33,8 +33,6 @@ class Solution:
 
     Parameters
     ----------
-    question : str
-        The question.
     right : str
         The answer.
     wrong : sequence of str

@@ -14,9 +14,6 @@ class Sheet:
     ----------
     name : str
         For links to it.
-    title : str
-    headings : tuple of str
-    rows : sequence of tuple of str
     numeric : tuple of bool
         Which columns are aligned to the right.
     note : str

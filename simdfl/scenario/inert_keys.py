@@ -114,7 +114,6 @@ def inert_notices(scenario: Scenario, beside: Scenario | None = None) -> list[No
 
     Parameters
     ----------
-    scenario : Scenario
     beside : Scenario, optional
         The scenario whose baseline it is. Keys that it inherits from there are left out: a comparison is fair
         although one side ignores some of them.

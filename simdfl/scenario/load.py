@@ -94,10 +94,6 @@ def load(
     seed, out, protocol
         Short forms that set ``seed``, ``output.folder`` and ``protocol.name``, after `overrides`.
 
-    Returns
-    -------
-    loaded : Loaded
-
     Raises
     ------
     UserError

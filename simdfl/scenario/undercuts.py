@@ -53,7 +53,6 @@ class Undercut:
     ----------
     key : str
         The key that stands in its way.
-    sentence : str
     cure : mapping
         Settings that would help; they are tried before they are advised.
     is_pin : bool

@@ -167,10 +167,6 @@ class SharingScheme(ABC):
         seed : bytes
             32 secret bytes. Polynomial and nonces depend on them and on all arguments.
 
-        Returns
-        -------
-        Dealing
-
         Raises
         ------
         ValueError

@@ -35,7 +35,6 @@ def download(url: str, target: Path, check: Callable[[bytes], None]) -> None:
 
     Parameters
     ----------
-    url : str
     target : Path
         It appears whole or not at all.
     check : callable

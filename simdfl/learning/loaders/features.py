@@ -66,7 +66,6 @@ def make_features(
         ``standard``: mean 0 and deviation 1; ``min_max``: from 0 to 1; ``none``.
     chosen : collection of str
         Columns that the user has listed; these are not left out on suspicion.
-    place : callable
     is_portable : bool
         Whether the samples must have the same bits on every machine.
     counters : collection of str

@@ -88,8 +88,6 @@ def obtain(where: str, file: PublishedFile, folder: Path, checksum: Checking = "
     ----------
     where : str
         Key path for messages.
-    file : PublishedFile
-    folder : Path
     checksum : str
         ``none`` accepts other content in the same format that lies in the folder already; a download is always
         compared.

@@ -341,7 +341,6 @@ class Packing:
 
     Parameters
     ----------
-    compression : Compression
     feedback : float
         Factor on the residual when it is added to the next update; 0 disables error feedback.
     size : int

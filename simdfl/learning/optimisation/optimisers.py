@@ -40,7 +40,6 @@ class Optimiser:
 
     Parameters
     ----------
-    name : str
     rule : optax.GradientTransformation
         With the learning rate in it.
     is_portable : bool

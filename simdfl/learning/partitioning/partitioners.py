@@ -199,9 +199,6 @@ def make_partition(
         the object itself. It may leave out the last arguments, and take `dataset` in place of the labels.
     params : mapping
         Its parameters.
-    dataset : Dataset
-    n_peers : int
-    rng : np.random.Generator
 
     Raises
     ------

@@ -115,7 +115,6 @@ class Shards:
 
     Parameters
     ----------
-    dataset : Dataset
     indices : list of (k_i,) int arrays
         Samples of each peer, an index into the training samples.
     """

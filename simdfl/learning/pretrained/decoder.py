@@ -22,7 +22,6 @@ class Decoder:
 
     Parameters
     ----------
-    architecture : Architecture
     weights : mapping
         The frozen base, as :func:`~simdfl.learning.pretrained.checkpoints.read_weights` returns it.
     adapters : mapping

@@ -35,10 +35,8 @@ class Lora(Model):
 
     Parameters
     ----------
-    architecture : Architecture
     adapted : tuple of Projection
         The projections of each block that have an adapter.
-    rank : int
     alpha : float
         An adapter adds ``alpha / rank * B A x``.
     hashes : tuple of (str, str)

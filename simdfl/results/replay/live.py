@@ -23,17 +23,11 @@ def stream_run(scenario: Scenario, tell: Tell, title: str = "") -> RunResult:
 
     Parameters
     ----------
-    scenario : Scenario
-        What to run.
     tell : callable
         Takes a line, without its end: first the head, before the run begins; then a part for each step when the
         step is over; then the end. What it raises ends the run.
     title : str, optional
         What the run is called; the scenario's name unless given.
-
-    Returns
-    -------
-    result : RunResult
     """
     world = build(scenario, lambda *news: stream.go_on())
     stream = Stream(world, tell, title)

@@ -105,8 +105,6 @@ class Picture:
         What is shown, and how to read it.
     alt : str
         What a reader who cannot see it should know: the message in numbers.
-    figure : Figure
-        The drawing.
     data : DataFrame
         The numbers drawn.
     narrow : Picture, optional

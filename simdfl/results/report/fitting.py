@@ -48,7 +48,6 @@ def fit(figure: Figure, widths: Sequence[float] = (), may_grow: bool = True) -> 
         With a constrained layout.
     widths : sequence of float
         Inches at which the width stops as it grows, such as that of both columns of a paper.
-    may_grow : bool
     """
     for _ in range(MOST_ROUNDS):
         _lay_out(figure)

@@ -31,7 +31,6 @@ def csv_bytes(frame: pd.DataFrame, digits: int | None = None) -> bytes:
 
     Parameters
     ----------
-    frame : DataFrame
     digits : int, optional
         Significant digits in columns of floats; all, unless given.
     """

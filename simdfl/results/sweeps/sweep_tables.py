@@ -70,7 +70,6 @@ def collect_sweep(plan: Plan, results: Mapping[str, Row]) -> SweepTables:
 
     Parameters
     ----------
-    plan : Plan
     results : mapping of str to dict
         By the key of a planned run: ``outcome``, ``reason``, ``protocol``, ``figures`` and ``steps``.
     """

@@ -109,7 +109,6 @@ def read_tree(text: str, where: str) -> Tree:
 
     Parameters
     ----------
-    text : str
     where : str
         Name of the file, for messages.
 

@@ -64,8 +64,6 @@ class PlannedRun:
         Root seed.
     run : str
         ``main`` or the name of a twin.
-    scenario : Scenario
-        What is run.
     digest : str
         Of `scenario`, see :func:`~simdfl.scenario.schema.scenario_digest`.
     outline : str

@@ -28,14 +28,10 @@ class Stage:
 
     Parameters
     ----------
-    overlay : networkx.Graph
-    conditions : Conditions
-    rng : Rng
     gossip : str
         The name of a strategy.
     params : dict, optional
         The strategy's.
-    validate_s : float
     """
 
     def __init__(

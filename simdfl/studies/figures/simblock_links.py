@@ -47,9 +47,6 @@ def arrivals(
         Between regions; Pareto-distributed with shape a fifth of the mean.
     line_bps : pair of (n,) float64
         Uplinks and downlinks.
-    size_bytes : int
-    origin : int
-    rng : np.random.Generator
     """
     up_bps, down_bps = line_bps
     neighbours = [list(overlay[node]) for node in range(overlay.number_of_nodes())]

@@ -145,7 +145,7 @@ def run_matrix(
     ----------
     cells : sequence of Cell
     path : str or Path
-        The base scenario.
+        The base scenario. Its own attackers are left out, or the runs without attack would have them.
     seed : int
     folder : Path
         Where finished cells are kept.
@@ -157,7 +157,7 @@ def run_matrix(
     pause_s(base)  # it refuses a base that cannot pause
     check_exchange(base)
     for cell in cells:
-        scenario = load(path, cell.overrides, seed=seed).scenario
+        scenario = load(path, ("adversaries=[]", *cell.overrides), seed=seed).scenario
         if obstacle := _obstacle(scenario):
             if console is not None and cell.attack != "none":
                 console.print(f"{cell.attack} is left out: {obstacle[0]}.", markup=False)

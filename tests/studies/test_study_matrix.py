@@ -142,9 +142,22 @@ def test_a_cell_whose_attack_never_acted_is_marked_and_shows_no_result(tmp_path,
     assert "| `front_running_proposer` | never acted | – | – | – | – | – | – | – |" in markdown(frame, "command")
     assert "| never acted |" not in markdown(frame.drop(columns="acted"), "of an earlier release")
     drawn = []
-    monkeypatch.setattr("seaborn.heatmap", lambda lost, annot, **more: drawn.extend(annot["committee"]))
-    draw(frame, tmp_path / "matrix.png")
-    assert drawn == ["never acted", "0/3"]
+    monkeypatch.setattr(
+        "seaborn.heatmap", lambda lost, annot, **more: drawn.extend(zip(annot["committee"], lost["committee"]))
+    )
+    draw(frame.assign(accuracy_loss=0.5), tmp_path / "matrix.png")
+    assert drawn == [("never acted", 0), ("0/3", 50)]
+
+
+@pytest.mark.extended
+def test_the_attackers_of_the_base_scenario_are_in_no_cell(tmp_path) -> None:
+    """They would spoil the run without attack, and their acts would count as those of a fault."""
+    plain, attacked = tmp_path / "plain.yaml", tmp_path / "attacked.yaml"
+    plain.write_text(SHORT, encoding="utf-8")
+    attacked.write_text(SHORT + "adversaries: [{name: sign_flip, count: 2}]", encoding="utf-8")
+    cells = all_cells(["zero", "crash"], ["parameter_server"])
+    rows = [run_matrix(cells, path, 1, tmp_path / path.stem, workers=1) for path in (plain, attacked)]
+    assert json.dumps(rows[0]) == json.dumps(rows[1])
 
 
 def test_a_cell_is_judged_by_its_own_attack_and_not_by_the_one_beside_it() -> None:

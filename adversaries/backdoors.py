@@ -245,7 +245,7 @@ class ModelReplacement(Backdoor):
     """Model replacement: scale up the backdoor's gradient so that it dominates the plain mean.
 
     The default boost is n / b for the b peers of its group among n contributors, as if all peers had sent it. It
-    is conspicuous: clipping, medians and norm bounds contain it, and a validator's recomputation detects it.
+    is conspicuous: clipping, medians and norm bounds contain it. Detected by a validator's recomputation.
 
     Parameters
     ----------

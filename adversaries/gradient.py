@@ -51,7 +51,7 @@ class RandomDirection(Byzantine):
     """Send a large vector in one random direction, the same for the whole coalition and the whole run.
 
     The update is ``scale * u`` for a unit vector u. A fixed direction accumulates over the steps, where
-    independent noise would cancel. Detected by a validator's recomputation; clipping bounds it.
+    independent noise would cancel. Clipping bounds it. Detected by a validator's recomputation.
 
     Parameters
     ----------

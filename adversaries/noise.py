@@ -68,8 +68,8 @@ class UniformNoise(Byzantine):
 class Zero(Byzantine):
     """Send the zero vector, which shrinks the mean by the attackers' share.
 
-    No aggregator suspects so short an update, but a validator's recomputation detects it. In effect it lowers the
-    learning rate by b / n, or pulls a median towards zero.
+    No aggregator suspects so short an update. In effect it lowers the learning rate by b / n, or pulls a median
+    towards zero. Detected by a validator's recomputation.
 
     References
     ----------
@@ -137,7 +137,7 @@ class NotANumber(Byzantine):
 
     One such update turns the whole model into NaN under an aggregator that does not screen its input; simdfl's
     aggregators treat it as absent. In the verified protocol NaN has no canonical encoding and cannot be committed
-    to. Zeros are sent instead, which a validator's recomputation detects.
+    to. Zeros are sent instead. Detected by a validator's recomputation.
 
     References
     ----------
@@ -155,7 +155,7 @@ class Infinite(Byzantine):
     """Send infinities, with signs opposite to the own gradient.
 
     This targets aggregators that screen for NaN only. In the verified protocol the largest admissible numbers are
-    sent instead; clipping bounds them, and a validator's recomputation detects them.
+    sent instead, and clipping bounds them. Detected by a validator's recomputation.
     """
 
     sends_finite = False

@@ -79,7 +79,7 @@ class FalseRemainder(Byzantine):
 class LayerBackdoor(Backdoor):
     """Hide a backdoor in the last layer: all other entries of the update are the honest ones.
 
-    Detected by a validator's recomputation, which compares every entry.
+    Detected by a validator's recomputation.
 
     Parameters
     ----------

@@ -70,7 +70,7 @@ class Staller(Byzantine):
         return not (is_my_turn and self._plays(turn, "silent"))
 
     def sends_part(self, turn: Turn, receiver: int) -> bool:
-        """Send to all but the victims of sabotage, and to nobody if that spoils a rushed update.
+        """Send unasked to all but the victims of sabotage, and to nobody if that spoils a rushed update.
 
         Where it would not, ``pump`` starves b honest peers, so that these miss the next commitment.
         """

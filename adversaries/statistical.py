@@ -18,7 +18,7 @@ class InnerProductManipulation(CrowdAttack):
 
     The update is ``-epsilon * mean``. With a small epsilon it hides among the honest updates, and can still stall
     an averaging aggregator or make its inner product with the true gradient negative. A large epsilon is a sign
-    flip. Detected by a validator's recomputation; clipping bounds it.
+    flip. Clipping bounds it. Detected by a validator's recomputation.
 
     Parameters
     ----------
@@ -49,7 +49,7 @@ class LittleIsEnough(CrowdAttack):
     The update is ``mean - z * std``. It stays within the honest spread, so that enough honest updates lie beyond
     it for an aggregator to accept it. The sign follows Baruch et al.'s code (their algorithm 3 writes a plus; for
     symmetric noise both are the same attack). By default ``std`` is the population's. Detected
-    by a validator's recomputation, not by statistics.
+    by a validator's recomputation.
 
     Parameters
     ----------
@@ -91,7 +91,7 @@ class Inverse(CrowdAttack):
 
     With h honest peers among n, each of the b colluding peers sends ``-(scale n + h) / b * mean``, so that the
     plain mean is ``-scale * mean``. A single Byzantine peer can do this to any linear aggregator. Robust
-    aggregators reject it by its norm, and a validator's recomputation detects it.
+    aggregators reject it by its norm. Detected by a validator's recomputation.
 
     Parameters
     ----------

@@ -54,6 +54,7 @@ from simdfl.notice_codes import BY_SUBJECT
 from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.protocols.node import Node
 from simdfl.results.metrics import columns
+from simdfl.results.text.plain_text import sections
 from simdfl.scenario.parsing.error_messages import schema_at
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sections import RuleConfig
@@ -83,6 +84,8 @@ EXPLAINED_ABOVE = re.compile(
     flags=re.S,
 )
 """Entries of a docstring's lists, as ``names: text``, that add nothing to their page's or section's opening."""
+POINTER = re.compile(r"^(\S.*\n +)See :class:`(?!~adversaries\.crowd)[~\w.]*?(\w+)`\.$", flags=re.M)
+"""An entry of a docstring's parameters that leaves their description to a base class."""
 SET_BY_THE_RUN = ("rng", "n", "folder", "classes")
 """Arguments of registered functions that are no `params`."""
 LONGEST_REPEATED = 30
@@ -151,6 +154,7 @@ def outdated(folder: Path = REFERENCE) -> dict[Path, str]:
 
 def entries(registry: Mapping[str, Any]) -> Iterator[str]:
     """Yield every name of a registry with its parameters and its docstring; an alias only points to its name."""
+    explained_by: dict[str, str] = {}
     for name, thing in registry.items():
         yield f"### `{name}`\n"
         first = next(other for other in registry if registry[other] is thing)
@@ -161,8 +165,20 @@ def entries(registry: Mapping[str, Any]) -> Iterator[str]:
         if parameters:
             yield f"`params: {{{', '.join(parameters)}}}`\n"
         listed = {parameter.partition(":")[0] for parameter in parameters}
+        explained_by[getattr(thing, "__name__", name)] = name
         docstring = COUNTED_PARAMETERS.sub("", SAID_OF_ALL.sub("", documentation(thing)))
+        docstring = POINTER.sub(partial(_follow, name, thing, explained_by), docstring)
         yield from markdown(docstring, partial(_adds_to, listed))
+
+
+def _follow(name: str, thing: type, explained_by: dict[str, str], pointer: re.Match[str]) -> str:
+    """Return the parameters of a base class in the first entry that has them, and later a pointer to that."""
+    head, base_name = pointer.groups()
+    if base_name in explained_by:
+        return f"{head}As for ``{explained_by[base_name]}``."
+    explained_by[base_name] = name
+    [base] = [base for base in thing.__mro__ if base.__name__ == base_name]
+    return sections(documentation(base))["Parameters"]
 
 
 def _adds_to(listed: set[str], names: str, text: str) -> bool:

@@ -62,6 +62,15 @@ def test_the_reference_has_no_markup_that_only_sphinx_reads() -> None:
     assert re.findall(r"^% .*|^\.\. .*|```\{.*|:\w+:`.*", text, flags=re.M) == []
 
 
+def test_the_parameters_of_a_base_class_are_told_once_under_the_name_of_an_attack(generated: ModuleType) -> None:
+    names = ("min_max", "min_sum")
+    first, second = "".join(generated.entries({name: generated.ADVERSARIES[name] for name in names})).split(
+        "###"
+    )[1:]
+    assert ("`unit`" in first, "`unit`" in second, "`min_max`" in second) == (True, False, True)
+    assert not re.search(r"See `[A-Z]\w+`", (DOCS / "reference" / "attacks.md").read_text("utf-8"))
+
+
 def test_a_docstring_keeps_its_formulas_and_code_in_markdown(generated: ModuleType) -> None:
     docstring = "As :func:`~a.f`, 2*x*y <b> and\n``a * b``::\n\n    one\n\n    two\n\n"
     docstring += "Returns\n-------\nn : int\n    Size."

@@ -121,6 +121,10 @@ BACKDOORS = ["backdoor", "distributed_backdoor", "neurotoxin", "edge_case", "mod
 DEALINGS = ["invalid_dealing", "high_degree_dealing", "replayed_dealing", "copied_dealing"]
 NEED_A_LUCKY_DRAW = ("colluding_validator", "front_running_proposer")
 """They act only if they are drawn to check their accomplice, or to propose the block with its dispute."""
+COVER_IN_VOTES = ("bribed_judge", "withhold_vote")
+"""Their controls act too, as any Byzantine peer votes for its accomplice, whatever its schedule."""
+END_THE_JOB = ("false_anchor",)
+"""Of any other attack, an abort could pass for the effect, as it leaves fewer of everything."""
 CHECKED_ALWAYS = ("alie", "early_decryption", "eclipse", "crash")
 TRIALS = {
     **dict.fromkeys(ON_GRADIENTS, Trial(moves_the_model, "parameter_server")),
@@ -221,7 +225,10 @@ def test_it_has_an_effect_that_its_control_lacks(name: str) -> None:
     seeds = range(1, 41) if name in NEED_A_LUCKY_DRAW else [1]
     seed = next((seed for seed in seeds if has_acted(play(name, seed))), None)
     assert seed is not None
-    assert TRIALS[name].effect(play(name, seed), play(name, seed, is_control=True))
+    attacked, control = play(name, seed), play(name, seed, is_control=True)
+    assert name in (*FAULTS, *COVER_IN_VOTES) or not has_acted(control)
+    assert name in END_THE_JOB or attacked.result.completed == control.result.completed
+    assert TRIALS[name].effect(attacked, control)
 
 
 @pytest.mark.extended

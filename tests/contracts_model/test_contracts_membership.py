@@ -311,3 +311,17 @@ def test_who_was_on_probation_can_be_checked_before_it_takes_its_deposit():
     stage.do(6, "ledger.probe", 5, h("probe"))
     stage.do(6, "registry.leave")
     stage.play_step().refuse("can still be disputed", 6, "ledger.withdraw")
+
+
+@pytest.mark.parametrize("banned", [5, 6], ids=["contributor", "on probation"])
+def test_a_peer_that_is_banned_between_its_commitment_and_the_lock_has_no_gradient_in_that_step(banned):
+    stage = Stage(7, latecomers=(6,), probation_steps=9, steps=12, validators=0).until_step(0)
+    stage.register(6)
+    probing(stage, 6)
+    stage.do(6, "ledger.probe", 1, h("probe"))
+    stage.commit(5)
+    stage.do(0, "court.accuse", 1, 0, banned)
+    stage.vote(1, Finding.GUILTY)
+    assert stage.standing(banned) == "banned"
+    stage.until_opening()
+    assert stage.peers("Locked", "makers") == [peer for peer in range(7) if peer != banned]

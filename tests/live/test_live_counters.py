@@ -70,6 +70,11 @@ def test_a_recording_that_breaks_off_keeps_its_blocks_and_its_error(times_s):
     assert [block.timestamp_s for block in result.blocks] == times_s
 
 
+def test_a_recording_lasts_until_the_last_entry_of_a_peer_that_outlived_the_node():
+    journals = [journal.Journal(), journal.Journal([journal.Posted(5000.0, 0)])]
+    assert journal.Recording(journals, Deployed(0, {}), "no node", blocks=[(1.0, {})]).last_s == 5000.0
+
+
 def test_a_new_counter_needs_no_code_in_live_runs(monkeypatch):
     monkeypatch.setattr("simdfl.peers.peer.Counters", WithGreetings)
 

@@ -379,19 +379,19 @@ def test_an_unchanged_signal_is_attacked_anew_in_each_step():
 
 
 ON_UPDATES = [name for name, kind in ADVERSARIES.items() if attack_decides(kind, "gradient")]
+NEED_TEXT = ["trigger_phrase"]
+
+
+@pytest.mark.parametrize("name", NEED_TEXT)
+def test_an_attack_on_text_is_refused_on_other_data(name):
+    with pytest.raises(UserError, match="no text"):
+        seen_by(exchange, attack(name))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ON_UPDATES)
+@pytest.mark.parametrize("name", [name for name in ON_UPDATES if name not in NEED_TEXT])
 def test_no_shipped_attack_fails_on_signals(name):
-    try:
-        run(
-            each_step(lambda node: node.gradient(node.initial_weights)),
-            attack(name, (1, 5)),
-            {"protocol.steps": 1},
-        )
-    except UserError:
-        pytest.skip("it needs other data or another protocol")
+    run(each_step(lambda node: node.gradient(node.initial_weights)), attack(name, (1, 5)), {"protocol.steps": 1})
     seen, _ = seen_by(exchange, attack(name, (1, 5)), {"protocol.steps": 3})
     assert [np.shape(signal) for signal in seen[2, 0]] == [(3, 5), (3, 5), (7,), (2,)]
 

@@ -42,7 +42,7 @@ import_module("simdfl.support.accelerators").configure()
 import_module("simdfl.releases.old_modules").install()
 import_module("simdfl.support.shadowing").install()
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 __all__ = ["UserError", "audit", "load", "simulate", "vary"]
 
 

@@ -73,6 +73,8 @@ def test_release_0_6_keeps_the_runs_of_its_own_sweeps_and_no_earlier_ones(releas
         ("0.7.0.dev2", "10f87f89", set()),
         ("0.8.0.dev3", "10f87f89", {"verified"}),
         ("0.8.0.dev3", "2718c212", set()),
+        ("0.9.0.dev5", "2718c212", {"verified"}),
+        ("0.9.0.dev5", "e16f1ee8", set()),
     ],
 )
 def test_a_release_computes_again_only_what_it_has_corrected(revision, release, stale, stored, monkeypatch):

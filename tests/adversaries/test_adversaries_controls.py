@@ -23,6 +23,8 @@ SMALL = (
 )
 CHEAP_FIRST = ("parameter_server", "gossip_sgd", "btard", "verified")
 MEMBERS, WATCHER = [3, 6], 0
+MORE_MEMBERS = {"early_decryption": [3, 6, 8]}
+"""It takes three peers' shares. All Byzantine peers pool theirs, so a watcher would complete a group of two."""
 ALWAYS_ON = ("slow_link", "sybil_join")
 """A link is slow, and a Sybil absent, from the start."""
 DEAL_EARLY = ("invalid_dealing", "high_degree_dealing", "replayed_dealing", "copied_dealing")
@@ -54,7 +56,8 @@ def test_neither_an_attack_to_come_nor_a_watching_group_changes_a_measure(name: 
     setting = setting_of(name, protocol)
     base = (f"protocol.name={protocol}", *setting.overrides)
     params = PARAMS.get(name, setting.params)
-    group = f"{{name: {name}, peers: {MEMBERS}, start_step: {START}, params: {{{params}}}}}"
+    members = MORE_MEMBERS.get(name, MEMBERS)
+    group = f"{{name: {name}, peers: {members}, start_step: {START}, params: {{{params}}}}}"
     watcher = f"{{name: sign_flip, peers: [{WATCHER}], start_step: {STEPS}}}"
     if name in FAULTS:
         alone, watched = [f"faults=[{group}]"], [f"faults=[{group}]", f"adversaries=[{watcher}]"]
@@ -75,7 +78,7 @@ def test_neither_an_attack_to_come_nor_a_watching_group_changes_a_measure(name: 
         before = calm_world.training.engine.success(calm.params, world.observer.goal)
         assert result.steps[START - 1]["attack_success"] == before < 0.9
     _, _, sent_if_watched = run(*base, *watched)
-    for place in [(START, peer) for peer in MEMBERS]:
+    for place in [(START, peer) for peer in members]:
         np.testing.assert_array_equal(sent_if_watched.get(place), sent.get(place))
 
 

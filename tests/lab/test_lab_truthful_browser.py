@@ -100,7 +100,7 @@ def test_an_exercise_names_only_steps_that_the_page_has(visit) -> None:
     async def play(tab: Tab) -> None:
         await tab.start(f"{ADDRESS}#exercise=3&seed=17", "#question:not([hidden]) #answers button")
         await tab.press("End")
-        [last] = re.findall(r"of (\d+)", await tab.text(".place"))
+        [last] = re.findall(r"0 to (\d+)", await tab.text(".place"))
         assert max(map(int, re.findall(r"step (\d+)", await tab.text("#question")))) == int(last)
         assert (await tab.texts("#board li"))[-1].startswith("the end")
 

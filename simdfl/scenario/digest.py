@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from simdfl.releases.revisions import in_force
+from simdfl.scenario.fields import default_of
 
 _GROUP = "name fraction count peers start_step stop_step period params"
 _NAMED = "name params"
@@ -65,7 +66,7 @@ def content_of(scenario: BaseModel, exclude: set[str]) -> dict[str, Any]:
 
 def _pruned(value: Any, dumped: Any) -> Any:
     if isinstance(value, BaseModel) and isinstance(dumped, dict):
-        always, fields = ALWAYS.get(type(value).__name__, frozenset()), type(value).model_fields
+        always = ALWAYS.get(type(value).__name__, frozenset())
         if type(value).__name__ == "ServerConfig" and not in_force().digests_unset_server:
             dumped = dumped | {key: former for key, former in _FORMER_SERVER.items() if dumped[key] is None}
         if type(value).__name__ == "Network" and dumped["fidelity"] == "auto":  # it has the results of "event"
@@ -73,7 +74,7 @@ def _pruned(value: Any, dumped: Any) -> Any:
         return {
             key: _pruned(getattr(value, key), item)
             for key, item in dumped.items()
-            if key in always or getattr(value, key) != fields[key].get_default(call_default_factory=True)
+            if key in always or getattr(value, key) != default_of(type(value), key)
             if key != "moments" or item != "reset" or in_force().digests_reset_moments
         }
     if isinstance(value, list | tuple) and isinstance(dumped, list | tuple):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from decimal import Decimal
+from functools import cache
 from typing import Annotated, Any, Literal
 
 from pydantic import (
@@ -50,6 +51,12 @@ class Section(BaseModel):
         for key, field in type(self).model_fields.items():
             if key not in self.__dict__:
                 self.__dict__[key] = field.get_default(call_default_factory=True)
+
+
+@cache
+def default_of(section: type[BaseModel], key: str) -> Any:
+    """Return a key's default, only to compare with: all callers share it, as pydantic is slow to make one."""
+    return section.model_fields[key].get_default(call_default_factory=True)
 
 
 def mistake(sentence: str, *paths: Path, cure: Cure | None = None) -> PydanticCustomError:

@@ -26,6 +26,7 @@ from simdfl.scenario.applicability import (
     protocol_traits,
 )
 from simdfl.scenario.applicability import is_routed as is_routed
+from simdfl.scenario.fields import default_of
 from simdfl.scenario.schema import Scenario
 from simdfl.scenario.sections import Protocol
 from simdfl.support.formatting import listed
@@ -74,9 +75,9 @@ def changed_keys(section: BaseModel, other: Any = None, path: str = "") -> Itera
     >>> list(changed_keys(Scenario(name="x", seed=2, peers={"count": 16, "speed_spread": 0.5})))
     ['name', 'seed', 'peers.speed_spread']
     """
-    for key, field in type(section).model_fields.items():
+    for key in type(section).model_fields:
         value = getattr(section, key)
-        usual = field.get_default(call_default_factory=True) if other is None else getattr(other, key)
+        usual = default_of(type(section), key) if other is None else getattr(other, key)
         if value == usual:
             continue
         if isinstance(value, BaseModel):

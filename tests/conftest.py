@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 from hypothesis import settings
 
-from tests.support.tiers import TESTS, assign, read_table
+from tests.support.tiers import TESTS, mark_tiers, read_table
 
 # Seeded and without deadlines. Hypothesis picks this profile by itself only where the variable CI is set.
 settings.load_profile("ci")
@@ -76,10 +76,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark each test with its tier, before ``-m`` chooses among them."""
-    tests = [(item.nodeid.removeprefix("tests/"), bool(item.get_closest_marker("slow"))) for item in items]
-    for item, tier in zip(items, assign(tests, read_table())):
-        if not (item.get_closest_marker("real") or item.get_closest_marker("extended")):
-            item.add_marker(tier)
+    mark_tiers(items, read_table())
 
 
 def pytest_sessionstart() -> None:

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
 import tomllib
+
+import pytest
 
 from tests.support.tiers import TESTS, assign, read_table
 
@@ -46,3 +51,40 @@ def test_of_a_slow_attack_one_case_is_extended() -> None:
 def test_a_file_that_the_table_calls_slow_has_no_extended_case() -> None:
     tests = [("protocols/x.py::a[1]", True), ("protocols/x.py::b", False)]
     assert assign(tests, {"protocols/": "extended", "protocols/x.py": "slow"}) == ["slow", "slow"]
+
+
+CONFTEST = """
+import pytest
+from tests.support.tiers import mark_tiers
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    mark_tiers(items, {"test_x.py::test_named": "extended"})
+"""
+EXTENDED_FILE = """
+import pytest
+pytestmark = pytest.mark.extended
+
+@pytest.mark.slow
+def test_long(): pass
+@pytest.mark.slow
+def test_named(): pass
+@pytest.mark.parametrize("n", [1, pytest.param(2, marks=pytest.mark.slow)])
+def test_cases(n): pass
+"""
+
+
+@pytest.mark.parametrize(
+    ("marks", "expected"),
+    [
+        ("extended", {"test_named", "test_cases[1]"}),
+        ("slow and not extended", {"test_long", "test_cases[2]"}),
+    ],
+)
+def test_a_slow_test_in_an_extended_file_is_slow(tmp_path, marks, expected) -> None:
+    (tmp_path / "conftest.py").write_text(CONFTEST)
+    (tmp_path / "test_x.py").write_text(EXTENDED_FILE)
+    command = [sys.executable, "-m", "pytest", "--quiet", "--collect-only", "-m", marks]
+    variables = os.environ | {"PYTHONPATH": str(TESTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    listed = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, check=True)
+    assert {line.partition("::")[2] for line in listed.stdout.splitlines() if "::" in line} == expected

@@ -6,6 +6,8 @@ import tomllib
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+import pytest
+
 TESTS = Path(__file__).parents[1]
 ATTACKS = ("protocols/", "auditing/")
 """Slow tests in these folders play attacks."""
@@ -34,3 +36,16 @@ def assign(tests: Iterable[tuple[str, bool]], table: Mapping[str, str]) -> list[
             played.add(function)
         tiers.append(tier)
     return tiers
+
+
+def mark_tiers(items: list[pytest.Item], table: Mapping[str, str]) -> None:
+    """Mark each test with its tier. A mark ``slow`` prevails over a mark ``extended``, such as its file's."""
+    slow = {item for item in items if item.get_closest_marker("slow")}
+    extended = {item for item in items if item.get_closest_marker("extended")} - slow
+    tiers = assign([(item.nodeid.removeprefix("tests/"), item in slow) for item in items], table)
+    for item, tier in zip(items, tiers):
+        # A test inherits its file's marks, so the file must lose this one.
+        for node in item.listchain():
+            node.own_markers = [mark for mark in node.own_markers if mark.name != "extended"]
+        if not item.get_closest_marker("real"):
+            item.add_marker("extended" if item in extended else tier)

@@ -1,8 +1,5 @@
 """Shares meet every test over time, and a release check goes on where it was."""
 
-import os
-import subprocess
-import sys
 import time
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -10,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support import selection
+from tests.support.inner_pytest import run_pytest
 from tests.support.selection import (
     DEPEND_ON_INTERPRETER,
     INTERPRETER_SHARES,
@@ -35,12 +33,6 @@ def test_untidy(untidy): pass
 """
 COMMITS = [f"commit {number}" for number in range(500)]
 NAMES = [f"test_{number:03}" for number in range(100)]
-
-
-def run_pytest(folder, *options):
-    command = [sys.executable, "-m", "pytest", "-v", "-p", "tests.support.selection", *options]
-    variables = os.environ | {"PYTHONPATH": str(TESTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    return subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True)
 
 
 def test_the_shares_of_many_commits_hold_every_test_once():

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 import tomllib
 
 import pytest
 
+from tests.support.inner_pytest import run_pytest
 from tests.support.tiers import TESTS, assign, read_table
 
 
@@ -84,7 +82,6 @@ def test_cases(n): pass
 def test_a_slow_test_in_an_extended_file_is_slow(tmp_path, marks, expected) -> None:
     (tmp_path / "conftest.py").write_text(CONFTEST)
     (tmp_path / "test_x.py").write_text(EXTENDED_FILE)
-    command = [sys.executable, "-m", "pytest", "--quiet", "--collect-only", "-m", marks]
-    variables = os.environ | {"PYTHONPATH": str(TESTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    listed = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, check=True)
+    listed = run_pytest(tmp_path, "--verbosity=-1", "--collect-only", "-m", marks)
+    assert listed.returncode == 0, listed.stdout
     assert {line.partition("::")[2] for line in listed.stdout.splitlines() if "::" in line} == expected

@@ -5,5 +5,6 @@ from simdfl.api import vary as vary
 from simdfl.errors import UserError as UserError
 
 JAX_SETTINGS_HOLD: bool
+REVISION: str
 SETTINGS_HOLD: bool
 __version__: str

@@ -36,6 +36,7 @@ LAYERS = (
     {"aggregation", "network", "chain"},
     {"peers"},
     {"protocols", "scenario"},
+    {"formats"},
     {"simulation", "auditing"},
     {"results"},
     {"execution"},

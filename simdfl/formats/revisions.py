@@ -1,0 +1,63 @@
+"""The revisions of the rules under which runs have been stored.
+
+A manifest signs its revision as ``version``, and a provenance states it as ``rules``. A revision is named after
+the release that introduced it.
+"""
+
+from __future__ import annotations
+
+from simdfl import REVISION
+
+FIRST = "0.2.0.dev0"
+"""The revision of commit b52e0420, and of everything stored without one."""
+
+AS_LIBRARIES_DO = "0.5.0.dev1"
+"""The revision from which optimisers, modules, files and names mean what they do in their own libraries."""
+
+NAMED_SPLITS = "0.6.0.dev0"
+"""The revision from which a word in the name of a file or table says whether it is trained or tested on."""
+
+FAIR_COMPARISONS = "0.6.0.dev1"
+"""The revision from which absence, deadlines and routing mean the same in every protocol."""
+
+IMAGES_AS_STORED = "0.7.0.dev1"
+"""The revision from which images mean the same in every order of axes, depth and container."""
+
+EXACT_ROLLBACKS = "0.8.0.dev0"
+"""The revision from which a job with checkers undoes only the steps from an invalid gradient on."""
+
+AS_IN_TORCH = "0.8.0.dev2"
+"""The revision from which torch computes a torch module on a CPU, and BatchNorm ignores the order of rows."""
+
+AS_YIELDED = "0.8.0.dev3"
+"""The revision from which a data set is what its library yields, and each of its parts has draws of its own."""
+
+PROGRESS = "0.9.0.dev1"
+"""The revision from which a job with a grace always makes progress, and slow checkers get substitutes."""
+
+AS_IN_SCRIPTS = "0.9.0.dev5"
+"""The revision from which labels, columns and recipes mean what they do in a training script."""
+
+REVISIONS = (
+    FIRST,
+    AS_LIBRARIES_DO,
+    NAMED_SPLITS,
+    FAIR_COMPARISONS,
+    IMAGES_AS_STORED,
+    EXACT_ROLLBACKS,
+    AS_IN_TORCH,
+    AS_YIELDED,
+    PROGRESS,
+    AS_IN_SCRIPTS,
+    REVISION,
+)
+"""All that an audit can execute, oldest first. Before ``REVISION`` changes, its value is added here."""
+
+
+def is_before(revision: str, change: str) -> bool:
+    """Return whether a run of one of :data:`REVISIONS` was stored before another one introduced a change.
+
+    >>> is_before(FIRST, PROGRESS), is_before(PROGRESS, PROGRESS)
+    (True, False)
+    """
+    return REVISIONS.index(revision) < REVISIONS.index(change)

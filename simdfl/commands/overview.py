@@ -33,7 +33,6 @@ GROUPS = {
     "Study and check": {
         "matrix": "run every attack against every protocol",
         "incentives": "compare the gain from cheating with the stake",
-        "figures": "compute a figure of the documentation",
         "live": "run peers as processes, over TCP and on Ethereum",
         "doctor": "show and test this machine's accelerators",
     },

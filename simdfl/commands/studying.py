@@ -1,16 +1,14 @@
-"""``simdfl matrix``, ``figures`` and ``incentives``: the shipped studies."""
+"""``simdfl matrix`` and ``incentives``: the shipped studies."""
 
 from __future__ import annotations
 
 import argparse
-import importlib
 from pathlib import Path
 from typing import Any
 
 from simdfl.commands.common import DONE, add_command, check_workers, importing
-from simdfl.errors import UserError, unknown_name
+from simdfl.errors import UserError
 from simdfl.plugins.own_code import look_in_working_folder
-from simdfl.studies.figures import NAMES
 
 
 def add_matrix(commands: Any) -> None:
@@ -52,42 +50,6 @@ def matrix(arguments: argparse.Namespace) -> int:
     base = "" if arguments.scenario == "matrix" else f" {arguments.scenario}"
     write_matrix(rows, arguments.out, f"simdfl matrix{base} --seed {arguments.seed}")
     print(f"{len(rows)} cells; the tables are in {arguments.out}")
-    return DONE
-
-
-def add_figures(commands: Any) -> None:
-    """Add ``simdfl figures`` with its arguments."""
-    parser = add_command(
-        commands,
-        "figures",
-        figures,
-        "Compute one figure of the documentation; write it as PNG and CSV.",
-        "finished runs are saved, and the same command continues",
-    )
-    parser.add_argument("name", help=f"one of {', '.join(NAMES)}")
-    parser.add_argument("--trials", type=int, help="number of repetitions (default: as in the documentation)")
-    parser.add_argument("--seed", type=int, default=1, help="root seed of all randomness")
-    parser.add_argument(
-        "--out", type=Path, metavar="FOLDER", default="docs/figures", help="folder of the PNG and CSV files"
-    )
-    parser.add_argument(
-        "--cache", type=Path, metavar="FOLDER", default="runs/figures", help="folder of finished runs"
-    )
-
-
-def figures(arguments: argparse.Namespace) -> int:
-    """Compute a figure."""
-    if arguments.name not in NAMES:
-        raise unknown_name("figure", arguments.name, NAMES)
-    if arguments.trials is not None and arguments.trials < 1:
-        raise UserError(f"--trials: got {arguments.trials}; use at least 1")
-    with importing():
-        from simdfl.studies.figures.style import write_figure
-
-        figure = importlib.import_module(f"simdfl.studies.figures.{arguments.name}")
-    trials = arguments.trials or figure.TRIALS
-    rows = write_figure(figure, arguments.name, trials, arguments.seed, arguments.out, arguments.cache)
-    print(f"{arguments.out}/{arguments.name}.png and .csv: {rows} rows, trials {trials}, seed {arguments.seed}")
     return DONE
 
 

@@ -109,12 +109,13 @@ def start_as_declared(arithmetic: Mapping[str, Any]) -> None:
     differences.
     """
     is_cpu, own_flags = arithmetic.get("backend") == "cpu", accelerators.users_flags()
-    former_flags = own_flags, f"{own_flags} {accelerators.DETERMINISTIC}".strip()  # earlier releases added fewer
+    # A manifest may declare fewer flags than start() adds.
+    fewer_flags = own_flags, f"{own_flags} {accelerators.DETERMINISTIC}".strip()
     if is_cpu:
         use_cpu()
-    elif arithmetic.get("xla_flags") in former_flags:
+    elif arithmetic.get("xla_flags") in fewer_flags:
         os.environ["XLA_FLAGS"] = arithmetic["xla_flags"]
-    # Manifests of accelerators without a platform version are from before products stated their precision.
+    # An accelerator's manifest that states neither platform version nor precision declares JAX's default.
     unstated = None if is_cpu or "platform_version" in arithmetic else "default"
     precision = arithmetic.get("matmul_precision", unstated)
     if precision in (None, *PRECISIONS):

@@ -54,7 +54,7 @@ def widest_piece(model: Model) -> int:
 
 def declared_piece(model: Model, arithmetic: Mapping[str, Any]) -> int:
     """Return :func:`widest_piece` as it was in the run of a manifest, whose device may have had other memory."""
-    if model.is_portable or "piece_samples" not in arithmetic:  # former releases cut alike on all devices
+    if model.is_portable or "piece_samples" not in arithmetic:  # it declares the same pieces for all devices
         return WIDEST
     declared = str(arithmetic.get("piece_bytes"))
     return fitting(model, ACCELERATOR_PIECE, int(declared[:20]) if declared.isdecimal() else None)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -22,6 +23,31 @@ MODE_FLAGS = {
     **dict.fromkeys(("deterministic", "use_running_average", "inference"), False),
 }
 """Arguments by which modules are usually told their mode, with the value that means training."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Adapting:
+    """The choices of an adapter that decide a module's bits. No setting changes them.
+
+    Parameters
+    ----------
+    sets_mode_fields : bool
+        Whether the fields of a Flax or Equinox module, such as ``deterministic``, follow its mode.
+    debiases_batch_norm : bool
+        Whether Equinox's ``BatchNorm`` in the mode ``batch`` is calibrated from averages of zero.
+    follows_torch_state : bool
+        Whether a torch module's statistics, hooks and in-place changes mean what they do in torch.
+    narrows_bands : bool
+        Whether an exported convolution becomes a banded product only where that is faster.
+    calibrates_exactly : bool
+        Whether torch sums BatchNorm's statistics in a layout whose error does not grow with the images.
+    """
+
+    sets_mode_fields: bool = True
+    debiases_batch_norm: bool = True
+    follows_torch_state: bool = True
+    narrows_bands: bool = True
+    calibrates_exactly: bool = True
 
 
 class Refusal(UserError):

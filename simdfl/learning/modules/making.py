@@ -17,7 +17,7 @@ import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.learning.model import Model
-from simdfl.learning.modules.adapter import BATCH, MODE_FLAGS, Adapter, Refusal, blaming_user
+from simdfl.learning.modules.adapter import BATCH, MODE_FLAGS, Adapter, Adapting, Refusal, blaming_user
 from simdfl.learning.modules.flops import count_flops
 from simdfl.learning.modules.model import ModuleModel
 from simdfl.learning.modules.outputs import Arrangement, arrangement_for
@@ -65,12 +65,15 @@ class Use:
         Of a target that is an image or a sequence.
     has_classes : bool
         Whether the entries of such a target are class labels.
+    adapting : Adapting
+        How the module becomes a function of its arrays.
     """
 
     way: str = "jax"
     samples: np.ndarray | None = field(default=None, compare=False)
     target_shape: tuple[int, ...] = ()
     has_classes: bool = True
+    adapting: Adapting = field(default_factory=Adapting)
 
 
 @dataclass(frozen=True)
@@ -231,22 +234,25 @@ def _key(seed: int) -> jax.Array:
 
 def _adapt(where: str, module: Any, shape: Shape, seed: int) -> Adapter:
     framework = None if isinstance(module, type) else framework_of(module)
+    adapting = shape.use.adapting
     if framework == NNX:
         from simdfl.learning.modules.flax_nnx import NnxAdapter
 
-        return NnxAdapter(module)
+        return NnxAdapter(module, adapting)
     if framework == LINEN:
         from simdfl.learning.modules.flax_linen import LinenAdapter
 
-        return LinenAdapter(module, jax.device_put(shape.example()), _key(seed))
+        return LinenAdapter(module, jax.device_put(shape.example()), _key(seed), adapting)
     if framework == EQUINOX:
         from simdfl.learning.modules.equinox_module import EquinoxAdapter
 
-        return EquinoxAdapter(module)
+        return EquinoxAdapter(module, adapting)
     if framework == TORCH:
         from simdfl.learning.modules.pytorch.choosing import choose_adapter
 
-        return choose_adapter(where, module, shape.varied_example(), shape.real_example(), shape.use.way)
+        return choose_adapter(
+            where, module, shape.varied_example(), shape.real_example(), shape.use.way, adapting
+        )
     kinds = "a Flax, Equinox or PyTorch module"
     raise UserError(f"{where}.name: returned a {type(module).__name__}; it must be {kinds}")
 

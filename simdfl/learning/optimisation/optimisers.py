@@ -242,6 +242,7 @@ def make_optimiser(
     *,
     model: Model | None = None,
     decay_groups: Sequence[Any] = (),
+    sees_tree: bool = True,
 ) -> Optimiser:
     """Return an optimiser.
 
@@ -262,6 +263,8 @@ def make_optimiser(
         An optimiser of one's own sees the parameters as this model's tree; else as one flat vector.
     decay_groups : sequence
         The settings of that name, which need the model.
+    sees_tree : bool
+        If False, an optimiser of one's own gets one flat vector even with a model.
 
     Raises
     ------
@@ -272,7 +275,7 @@ def make_optimiser(
     rates: list[Any] = [make_schedule(rate, f"{where}.schedule")]
     if not isinstance(rate, Mapping) or rate.get("name") == "constant":
         rates.append(rates[0](0))
-    rule = make_transformation(name, factory, params, rates, model, where)
+    rule = make_transformation(name, factory, params, rates, model, where, sees_tree)
     return with_decay_groups(Optimiser(str(name), rule, is_portable, is_interpreted), decay_groups, model, where)
 
 
@@ -311,7 +314,13 @@ def find_optimiser(where: str, name: Any, known: Mapping[str, Any]) -> Any:
 
 
 def make_transformation(
-    name: Any, factory: Any, params: Mapping[str, Any], rates: Sequence[Any], model: Model | None, where: str
+    name: Any,
+    factory: Any,
+    params: Mapping[str, Any],
+    rates: Sequence[Any],
+    model: Model | None,
+    where: str,
+    sees_tree: bool,
 ) -> optax.GradientTransformation:
     """Return an outer or local optimiser's rule for flat vectors; see :func:`~.own_optimisers.fitted`."""
 
@@ -325,7 +334,7 @@ def make_transformation(
             ) from error
         return check_made(where, name, rule, optax.GradientTransformation, "an optax transformation")
 
-    return fitted(make, rates, model, f"{where}.name: {name}") if is_own(name) else make(rates[0])
+    return fitted(make, rates, model, f"{where}.name: {name}") if is_own(name) and sees_tree else make(rates[0])
 
 
 def check_steps(optimiser: Optimiser, n_parameters: int, where: str) -> None:

@@ -43,6 +43,8 @@ class Lora(Model):
         SHA-256 of the base's files, by name.
     weights : mapping
         The base.
+    declares_tie : bool
+        Whether its ``config.json`` ties the output matrix to the embedding, even if the stored ones differ.
     """
 
     architecture: Architecture
@@ -51,6 +53,7 @@ class Lora(Model):
     alpha: float
     hashes: tuple[tuple[str, str], ...]
     weights: Any = field(compare=False, repr=False)
+    declares_tie: bool = field(default=False, compare=False, repr=False, kw_only=True)
 
     reads_text: ClassVar[bool] = True
 
@@ -219,9 +222,8 @@ def pretrained(
     hashes = tuple(hashes_of([config, repository.need(TOKENIZER), *files]).items())
     common = ("pretrained", tuple(input_shape), architecture.vocabulary, lanes, "float32")
     weights = read_weights(architecture, files)
-    return Lora(
-        *common, replace(architecture, is_tied=HEAD not in weights), adapted, rank, alpha, hashes, weights
-    )
+    as_stored = replace(architecture, is_tied=HEAD not in weights)
+    return Lora(*common, as_stored, adapted, rank, alpha, hashes, weights, declares_tie=architecture.is_tied)
 
 
 def _choose(architecture: Architecture, targets: Sequence[str]) -> tuple[Projection, ...]:

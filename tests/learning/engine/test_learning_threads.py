@@ -14,7 +14,7 @@ import simdfl
 from simdfl.learning.engine import threads
 from simdfl.learning.engine.threads import CALL_FLOPS, START_FLOPS, Threads
 from simdfl.learning.portable import compiling
-from simdfl.releases.revisions import RULEBOOKS, following, in_force
+from simdfl.notices import collecting, notify
 from simdfl.support import machine
 
 LARGE = 100 * START_FLOPS
@@ -136,9 +136,10 @@ def test_a_callers_jax_context_holds_for_every_item():
         assert set(Threads(LARGE).map(kind, range(8))) == {"float64"}
 
 
-def test_threads_follow_the_revision_of_the_caller():
-    with following(next(iter(RULEBOOKS))):
-        assert together(in_force) == [in_force()] * 2
+def test_the_caller_collects_the_notices_of_all_threads():
+    with collecting() as notices:
+        together(lambda: notify(f"Thread {threading.get_ident()} has run.", "unused_parameter"))
+    assert len(notices) == 2
 
 
 def work_until_cancelled(ends):

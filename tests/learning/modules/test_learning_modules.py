@@ -22,7 +22,6 @@ from simdfl.learning.optimisation.local_optimisers import sgd
 from simdfl.learning.optimisation.optimisers import Optimiser
 from simdfl.learning.sampling import dropout_keys
 from simdfl.plugins.references import Reference
-from simdfl.releases.revisions import FIRST, following
 from simdfl.rng import Rng
 from tests.support.own_modules import Equinox, Linen, Nnx, infer
 
@@ -249,14 +248,6 @@ def test_a_field_is_set_by_the_mode(case):
 def test_a_submodule_with_a_mode_field_still_shares_its_weights():
     shared = LinenField(False)
     assert make_model(linen.Sequential([shared, shared]), {}, (3,), 3).n_parameters == 3 * 3 + 3
-
-
-def test_modules_of_runs_under_the_first_rules_compute_as_they_did():
-    with following(FIRST):
-        fixed = make_model(LinenField(False), {}, (6,), 3)
-        biased = make_model(normalised, {"mode": "batch"}, (6,), 3)
-    assert not drops_out(fixed)
-    assert variance_in_inference(biased).max() < 0.5
 
 
 class LastTokens(nnx.Module):

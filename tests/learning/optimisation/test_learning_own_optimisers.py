@@ -5,7 +5,6 @@ import numpy as np
 import optax
 import pytest
 
-import simdfl
 from simdfl.errors import UserError
 from simdfl.learning import make_optimiser
 from simdfl.learning.engine.local_steps import make_local_steps
@@ -14,11 +13,8 @@ from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.optimisation.optimisers import OPTIMISERS
 from simdfl.notices import collecting
 from simdfl.plugins.registry import parameters_of
-from simdfl.releases.revisions import FIRST, RULES, following
 from simdfl.rng import Rng
 from simdfl.scenario.sections.learning import LocalStepsConfig
-from simdfl.simulation.setups.verified import manifest
-from tests.support import layer_wise
 from tests.support.small_runs import build_small
 
 MODEL = make_model("mlp", {"hidden": [3]}, (4,), 2)
@@ -86,19 +82,3 @@ def test_what_could_not_act_is_refused(setting, key):
 def test_a_stated_reset_changes_no_verified_job():
     rounds = "learning.local_steps.count=2"
     assert build_small(rounds, "learning.local_steps.moments=reset").manifest == build_small(rounds).manifest
-
-
-@pytest.mark.extended
-def test_runs_under_both_revisions_are_audited_as_they_were_made(tmp_path, monkeypatch):
-    own, losses = {"name": layer_wise.lamb, "learning_rate": 0.05}, set()
-    learning = {"model": "logistic", "optimiser": own, "local_steps": {"count": 2, "optimiser": own}}
-    settings = {"peers": 7, "protocol.steps": 3, "beacon.group": "ideal", "learning": learning}
-    monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
-    for rules in (FIRST, RULES):
-        monkeypatch.setattr(manifest, "RULES", rules)
-        with following(rules):
-            run = simdfl.simulate(settings | {"learning.bind_code": True}, baselines=False)
-        losses.add(run.figures["loss"])
-        audit = simdfl.audit(run.save(tmp_path / rules), level=2, head=run.head, trust_code=layer_wise.__file__)
-        assert audit.verdict == "clean", audit
-    assert len(losses) == 2

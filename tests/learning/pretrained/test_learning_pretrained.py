@@ -24,7 +24,6 @@ from simdfl.learning.pretrained.generation import continue_prompts
 from simdfl.learning.pretrained.hub import Repository
 from simdfl.learning.pretrained.tokens import SAMPLE
 from simdfl.notices import collecting
-from simdfl.releases.revisions import FIRST, following
 from simdfl.rng import Rng
 from tests.support.tiny_bases import CONFIGS, VARIANTS, random_tensors, write_base
 
@@ -279,8 +278,6 @@ def test_an_output_matrix_that_differs_from_the_tied_embedding_is_used(tmp_path)
     with collecting() as notices:
         np.testing.assert_allclose(logits(lora(base))[1, :3], OF_TRANSFORMERS["gpt2, untied"], atol=1e-4)
     assert len(notices) == 1
-    with following(FIRST):
-        assert lora(base).architecture.is_tied
 
 
 @pytest.mark.parametrize("take", [dict.pop, dict.get])

@@ -10,7 +10,7 @@ import numpy as np
 import torch
 
 from simdfl.errors import UserError
-from simdfl.learning.modules.adapter import Adapter
+from simdfl.learning.modules.adapter import Adapter, Adapting
 from simdfl.learning.modules.pytorch.adapter import adapter_for, remembered
 from simdfl.learning.modules.pytorch.native import NativeAdapter
 
@@ -19,16 +19,16 @@ SMALL_WEIGHTS = 2**22
 
 
 def choose_adapter(
-    where: str, module: torch.nn.Module, example: np.ndarray, samples: np.ndarray, way: str
+    where: str, module: torch.nn.Module, example: np.ndarray, samples: np.ndarray, way: str, adapting: Adapting
 ) -> Adapter:
     """Return the adapter of a module for a `way`: ``jax``, ``torch`` or ``auto``.
 
     Torch tries the module on real `samples`. An export depends on no values, so all runs share one `example`.
     """
-    export = partial(adapter_for, where, example=example)
+    export = partial(adapter_for, where, example=example, adapting=adapting)
     if way == "jax":
         return export(module)
-    native = remembered(partial(NativeAdapter, export=export), "torch", where, module, samples)
+    native = remembered(partial(NativeAdapter, export=export), "torch", where, module, samples, adapting)
     suits_jax = samples.dtype.kind == "f" and _is_small_and_dense(native)  # tokens mean tables and sequences
     if way == "auto" and (suits_jax or jax.default_backend() != "cpu"):
         with suppress(UserError):  # torch runs what cannot be exported

@@ -14,7 +14,7 @@ import numpy as np
 import torch
 from jax import Array
 
-from simdfl.learning.modules.adapter import BATCH, Adapter, blaming_user
+from simdfl.learning.modules.adapter import BATCH, Adapter, Adapting, blaming_user
 from simdfl.learning.modules.pytorch import advice
 from simdfl.learning.modules.pytorch.copying import HOOKS_OF_LAYERS
 from simdfl.learning.modules.pytorch.counting import count_flops
@@ -58,12 +58,13 @@ class NativeAdapter(HeldModule):
         where: str,
         module: torch.nn.Module,
         example: np.ndarray,
+        adapting: Adapting,
         export: Callable[[torch.nn.Module], Adapter],
     ) -> None:
         self._export = export
         self._exported: Adapter | None = None
         with using_torch(), on_one_core(), refusing(where):
-            super().__init__(where, module, example)
+            super().__init__(where, module, example, adapting)
             self.buffers = {name: _as_stored(one, name) for name, one in self._fixed_tensors().items()}
             self._note_statistics(list(statistics_of(self._copy(True))))
             x = as_batch(example)
@@ -74,7 +75,8 @@ class NativeAdapter(HeldModule):
                 draws = self._try_evaluation(x[:BATCH], output_shape)
                 self.flops = count_flops(self._copy(False), x[:BATCH]) / BATCH
             is_exclusive = _shares_state(self._copy(True), x)
-            self.passes = Passes(where, self._copy, output_shape, self._layouts(example), is_exclusive)
+            layouts, is_exact = self._layouts(example), adapting.calibrates_exactly
+            self.passes = Passes(where, self._copy, output_shape, layouts, is_exclusive, is_exact)
         self.notices = tuple(advice.notices_about(where, self._module, self._statistics, draws))
 
     def _try_training(self, x: torch.Tensor) -> tuple[int, ...]:

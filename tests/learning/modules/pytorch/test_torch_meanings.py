@@ -13,10 +13,10 @@ from simdfl.errors import UserError
 from simdfl.learning.engine import kernels, native
 from simdfl.learning.engine.calibration import for_inference
 from simdfl.learning.engine.evaluation import accuracy_and_loss, in_pieces
+from simdfl.learning.models import make_model
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
 from simdfl.protocols.node import Node
-from simdfl.releases.revisions import PROGRESS, following
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation.build import build
@@ -31,9 +31,9 @@ def scenario_of(model, dataset, **learning):
     return load_given(given, {}, None, ()).scenario
 
 
-def task(model, dataset, **learning):
+def task(model, dataset, make=make_model, **learning):
     with collecting():
-        data, _, made = load_task(scenario_of(model, dataset, **learning).learning, 2, Rng(0))
+        data, _, made = load_task(scenario_of(model, dataset, **learning).learning, 2, Rng(0), make=make)
     return data, made, made.init(np.random.default_rng(0))
 
 
@@ -135,8 +135,8 @@ class Normed(nn.Module):
         return self.second(self.norm(h)[:, :, 0, 0])
 
 
-@pytest.mark.parametrize("by_pixel", [False, True])
-def test_batch_norms_statistics_are_exact_for_many_values(by_pixel):
+def error_of_statistics(by_pixel, make=make_model):
+    """Return the largest relative error of the running statistics that torch computes from many values."""
     torch.manual_seed(0)
     x, y = (RNG.random((256, 8, 8, 1)) > 0.7).astype(np.float32), np.arange(256) % 2
     module = Normed(by_pixel)
@@ -144,16 +144,15 @@ def test_batch_norms_statistics_are_exact_for_many_values(by_pixel):
         features = module.features(torch.tensor(x).permute(0, 3, 1, 2)).double()
     variance, mean = torch.var_mean(features, (0, 2, 3))
     behind = ((features[:, :, 0, 0] - mean) / (variance + 1e-5).sqrt()).var(0)
+    data, model, params = task(module, (x, y, x[:4], y[:4]), make, passes="torch")
+    got = for_inference(model, params, data).tensors(params)
+    pairs = (("norm.running_var", variance), ("norm.running_mean", mean), ("second.running_var", behind))
+    return max(abs(got[name] / wanted.numpy() - 1).max() for name, wanted in pairs)
 
-    def errors():
-        data, model, params = task(module, (x, y, x[:4], y[:4]), passes="torch")
-        got = for_inference(model, params, data).tensors(params)
-        pairs = (("norm.running_var", variance), ("norm.running_mean", mean), ("second.running_var", behind))
-        return [abs(got[name] / wanted.numpy() - 1).max() for name, wanted in pairs]
 
-    assert max(errors()) < 1e-4
-    with following(PROGRESS):
-        assert max(errors()) > 1e-3
+@pytest.mark.parametrize("by_pixel", [False, True])
+def test_batch_norms_statistics_are_exact_for_many_values(by_pixel):
+    assert error_of_statistics(by_pixel) < 1e-4
 
 
 def cnn():

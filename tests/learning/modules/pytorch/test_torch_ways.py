@@ -2,7 +2,6 @@
 
 import copy
 
-import jax
 import numpy as np
 import pytest
 import torch
@@ -11,11 +10,8 @@ from torch.nn import functional as F
 
 import simdfl
 from simdfl.errors import UserError
-from simdfl.learning.modules.aten.operands import Draws
 from simdfl.learning.modules.aten.rules import RULES
-from simdfl.learning.modules.pytorch.exporting import export
 from simdfl.learning.task import load_task
-from simdfl.releases.revisions import AS_IN_TORCH, EXACT_ROLLBACKS, RULEBOOKS, following
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
 from tests.learning.engine.test_learning_cores import teams  # noqa: F401
@@ -103,32 +99,12 @@ def test_a_full_batch_is_normalised_as_a_whole_also_without_running_statistics()
     torch.testing.assert_close(run.weights[1].weight, module[1].weight - 0.3 * module[1].weight.grad)
 
 
-def test_the_way_follows_from_the_key_the_other_settings_and_the_revision():
+def test_the_way_follows_from_the_key_and_the_other_settings():
     assert model_for(Small).is_native
     assert not model_for(Small, {"learning.passes": "jax"}).is_native
     assert not model_for(Small, DP).is_native
     with pytest.raises(UserError, match=r"learning\.passes.*by sample"):
         model_for(Small, DP | {"learning.passes": "torch"})
-
-
-def test_a_run_of_an_earlier_revision_is_rebuilt_in_jax_with_its_calibration():
-    with following(EXACT_ROLLBACKS):
-        model = model_for(
-            nn.Sequential(nn.Flatten(), nn.BatchNorm1d(25), nn.Linear(25, 2)), {"learning.passes": "torch"}
-        )
-    assert not model.is_native
-    assert not model.calibrates_by_content
-
-
-def test_only_earlier_revisions_make_a_banded_product_of_a_wide_convolution():
-    def is_banded(rules):
-        graph = export(layer, torch.zeros(1, 16, 8, 8), RULEBOOKS[rules])
-        jaxpr = jax.make_jaxpr(lambda x: graph(arrays, x, Draws(None))[0])(np.zeros((1, 16, 8, 8), np.float32))
-        return "conv_general_dilated" not in str(jaxpr)
-
-    layer = nn.Conv2d(16, 16, 3)
-    arrays = {name: one.detach().numpy() for name, one in layer.named_parameters()}
-    assert (is_banded(EXACT_ROLLBACKS), is_banded(AS_IN_TORCH)) == (True, False)
 
 
 def test_inversion_exports_the_module_and_leaves_the_run_as_it_is():

@@ -1,0 +1,143 @@
+"""A stored run gets the model and the optimisers of its revision. Each test looks at both sides of one change."""
+
+import json
+from functools import partial
+from importlib import import_module
+
+import jax
+import numpy as np
+import optax
+import pytest
+
+import simdfl
+from simdfl.formats.earlier_models import model_maker, optimiser_arguments
+from simdfl.formats.revisions import AS_IN_SCRIPTS, AS_IN_TORCH, AS_LIBRARIES_DO, EXACT_ROLLBACKS, FIRST, PROGRESS
+from simdfl.learning.engine.local_steps import make_local_steps
+from simdfl.learning.models import make_model
+from simdfl.learning.modules.making import Use
+from simdfl.learning.optimisation.optimisers import make_optimiser
+from simdfl.notices import collecting
+from simdfl.scenario.sections.learning import LocalStepsConfig
+from simdfl.simulation.setups.verified import manifest
+from tests.learning.modules import test_learning_modules as modules
+from tests.support import layer_wise
+from tests.support.tiny_bases import write_base
+
+pytestmark = pytest.mark.extended
+
+AROUND_LIBRARIES = FIRST, AS_LIBRARIES_DO
+AROUND_TORCH = EXACT_ROLLBACKS, AS_IN_TORCH
+
+
+@pytest.fixture
+def nn():
+    return pytest.importorskip("torch").nn
+
+
+def made(revisions, model, params=(), shape=(6,), n_classes=3, way="jax"):
+    """Return the model under each revision."""
+    with collecting():
+        return [model_maker(one)(model, dict(params), shape, n_classes, use=Use(way)) for one in revisions]
+
+
+@pytest.mark.parametrize("case", ["false", "nnx", "equinox"])
+def test_a_modules_fields_did_not_follow_its_mode(case):
+    before, after = made(AROUND_LIBRARIES, modules.WITH_FIELDS[case])
+    assert not modules.drops_out(before)
+    assert modules.drops_out(after)
+
+
+def test_equinox_batch_norm_was_not_debiased():
+    before, after = made(AROUND_LIBRARIES, modules.normalised, {"mode": "batch"})
+    assert modules.variance_in_inference(before).max() < 0.5
+    np.testing.assert_allclose(modules.variance_in_inference(after), 1, rtol=1e-3)
+
+
+def test_statistics_came_from_samples_chosen_by_their_place():
+    before, after = made(AROUND_TORCH, modules.normalised, {"mode": "ema"})
+    assert (before.calibrates_by_content, after.calibrates_by_content) == (False, True)
+
+
+@pytest.mark.parametrize("is_declared", [False, True])
+def test_a_stored_output_matrix_was_dropped_if_the_configuration_ties_it(is_declared, tmp_path):
+    base = write_base(tmp_path, tie_word_embeddings=False)
+    config = json.loads((tmp_path / "config.json").read_text())
+    (tmp_path / "config.json").write_text(json.dumps(config | {"tie_word_embeddings": is_declared}))
+    before, after = made(AROUND_LIBRARIES, "pretrained", {"base": base, "rank": 2}, (16,), 256)
+    assert (before.architecture.is_tied, after.architecture.is_tied) == (is_declared, False)
+    assert ("lm_head.weight" in before.weights) != is_declared
+
+
+def test_a_users_optimisers_got_one_flat_vector():
+    def shapes_seen(revision):
+        seen = []
+
+        def note(gradient, params):
+            seen.append(jax.tree.leaves(gradient)[0].shape)
+            return gradient
+
+        def noting(learning_rate):
+            return optax.stateless(note)
+
+        keywords = {"model": make_model("logistic", {}, (4,), 2), **optimiser_arguments(revision)}
+        rounds = LocalStepsConfig(count=2, optimiser={"name": "tests.support.layer_wise:lamb"})
+        rounds = rounds.model_copy(update={"optimiser": rounds.optimiser.model_copy(update={"name": noting})})
+        flat = np.ones(10, np.float32)
+        for optimiser in (make_optimiser(noting, {}, **keywords), make_local_steps(rounds, **keywords).optimiser):
+            optimiser.rule.update(flat, optimiser.rule.init(flat), flat)
+        return set(seen)
+
+    assert shapes_seen(FIRST) == {(10,)}
+    assert (10,) not in shapes_seen(AS_LIBRARIES_DO)
+
+
+def test_runs_with_a_users_optimisers_are_audited_as_they_were_made(tmp_path, monkeypatch):
+    own, losses = {"name": layer_wise.lamb, "learning_rate": 0.05}, set()
+    learning = {"model": "logistic", "optimiser": own, "local_steps": {"count": 2, "optimiser": own}}
+    settings = {"peers": 7, "protocol.steps": 3, "beacon.group": "ideal", "learning": learning}
+    monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
+    build = import_module("simdfl.simulation.build")
+    for revision, sees_tree in ((FIRST, False), (simdfl.REVISION, True)):
+        monkeypatch.setattr(manifest, "RULES", revision)
+        monkeypatch.setattr(build, "make_optimiser", partial(make_optimiser, sees_tree=sees_tree))
+        monkeypatch.setattr(build, "make_local_steps", partial(make_local_steps, sees_tree=sees_tree))
+        run = simdfl.simulate(settings | {"learning.bind_code": True}, baselines=False)
+        losses.add(run.figures["loss"])
+        folder = run.save(tmp_path / revision)
+        audit = simdfl.audit(folder, level=2, head=run.head, trust_code=layer_wise.__file__)
+        assert audit.verdict == "clean", audit
+    assert len(losses) == 2
+
+
+def test_jax_computed_every_torch_module(nn):
+    before, after = made(AROUND_TORCH, nn.Linear(6, 3), way="torch")
+    assert (before.is_native, after.is_native) == (False, True)
+
+
+def test_a_batch_norm_without_momentum_lost_its_stored_statistics(nn):
+    def mean_after_calibration(model):
+        params = modules.first(model)
+        calibrated = model.calibrated(model.unflatten(params), modules.DATA.x_train[:4])
+        return calibrated.tensors(params)["0.running_mean"]
+
+    before, after = made(AROUND_TORCH, nn.Sequential(nn.BatchNorm1d(6, momentum=0), nn.Linear(6, 3)))
+    np.testing.assert_allclose(mean_after_calibration(before), modules.DATA.x_train[:4].mean(axis=0), rtol=1e-5)
+    assert not mean_after_calibration(after).any()
+
+
+def test_a_wide_convolution_was_a_banded_product_also_in_graphs_that_are_made_later(nn):
+    def is_banded(model):
+        other_batch = np.zeros((3, 8, 8, 16), np.float32)
+        return "conv_general_dilated" not in str(jax.make_jaxpr(model.apply)(modules.first(model), other_batch))
+
+    module = nn.Sequential(nn.Conv2d(16, 16, 3), nn.Flatten(), nn.Linear(16 * 6 * 6, 3))
+    before, after = made(AROUND_TORCH, module, shape=(8, 8, 16))
+    assert (is_banded(before), is_banded(after)) == (True, False)
+
+
+@pytest.mark.parametrize("by_pixel", [False, True])
+def test_the_error_of_torchs_statistics_grew_with_the_images(by_pixel, nn):
+    from tests.learning.modules.pytorch.test_torch_meanings import error_of_statistics
+
+    assert error_of_statistics(by_pixel, model_maker(PROGRESS)) > 1e-3
+    assert error_of_statistics(by_pixel, model_maker(AS_IN_SCRIPTS)) < 1e-4

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class Code(StrEnum):
-    """The kind of a finding. Its sentence may change with a release; its code keeps its spelling and meaning."""
+    """The kind of a finding. Its sentence may change; its code keeps its spelling and meaning."""
 
     # Violations
     BLOCK_ORDER = "block_order"

@@ -16,7 +16,7 @@ from simdfl.errors import UserError, unknown_name
 from simdfl.execution.jobs import run_jobs
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.page import Page
-from simdfl.lab.settings import FORMER_NAMES, Settings, Turn, explain
+from simdfl.lab.settings import Settings, Turn, explain
 from simdfl.lab.views import VIEWS, in_view, variations
 from simdfl.lab.workers import tell_run
 from simdfl.learning.engine import backend
@@ -51,7 +51,7 @@ def read_rules(lesson: int, changes: Sequence[str]) -> Settings:
         key, equals, value = change.partition("=")
         if not equals or key in ("turns", "exercise"):
             raise UserError(f"--set {change}: write a setting and its value, for instance defence=check")
-        settings[FORMER_NAMES.get(key, key)] = int(value) if value.isdecimal() else value
+        settings[key] = int(value) if value.isdecimal() else value
     try:
         return Settings.model_validate(settings)
     except ValidationError as error:

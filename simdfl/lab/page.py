@@ -18,7 +18,7 @@ from markupsafe import Markup
 
 from simdfl import __version__
 from simdfl.lab.lessons import LESSONS
-from simdfl.lab.settings import FORMER_NAMES, Settings
+from simdfl.lab.settings import Settings
 from simdfl.lab.views import CONTROLS, VIEWS
 from simdfl.lab.words import WORDS
 from simdfl.results.replay import write as replay
@@ -97,7 +97,6 @@ class Page:
             "lessons": lessons,
             "views": {name: asdict(view) for name, view in VIEWS.items()},
             "controls": {key: asdict(control) for key, control in CONTROLS.items()},
-            "former": FORMER_NAMES,
             "settings": Settings().model_dump(exclude={"turns"}),
         }
 

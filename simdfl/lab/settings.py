@@ -6,10 +6,9 @@ expressed.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any, Literal, Self
 
-from pydantic import AliasChoices, BaseModel, ConfigDict, Field, ValidationError, model_validator
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from simdfl.errors import UserError, nearest
 from simdfl.learning.poison import Stamp
@@ -42,8 +41,6 @@ MARK = Stamp(target=7, side=2, value=2.5, share=1.0)
 """The backdoor's trigger: four pixels in a corner, 2.5 times as dark as ink."""
 STRIKE = {"avoided": 0.5, "boost": 5.0, "once": True}
 """One proposal, about 40 long, that spares the half of the weights which honest peers change most."""
-FORMER_NAMES = {"checkers": "validators"}
-"""Settings that links, commands and programs may still call by an earlier name."""
 
 
 class Closed(BaseModel):
@@ -82,7 +79,7 @@ class Settings(Closed):
         proposal again instead (all); a lie that they find is also rolled back (undo); or none, and peers average
         with their neighbours only (gossip).
     validators : int
-        How many peers are drawn for a spot check in each step. ``checkers`` is its former name.
+        How many peers are drawn for a spot check in each step.
     deposit : int
         In ETH.
     network : str
@@ -115,7 +112,7 @@ class Settings(Closed):
     send: Literal["loud", "labels", "hidden", "dice", "lazy", "shifted", "backdoor"] = "loud"
     times: int = Field(default=1000, ge=1, le=1000)
     defence: Literal["none", "clip", "check", "all", "undo", "gossip"] = "none"
-    validators: int = Field(default=1, ge=1, le=4, validation_alias=AliasChoices("validators", "checkers"))
+    validators: int = Field(default=1, ge=1, le=4)
     deposit: int = Field(default=32, ge=1, le=1000)
     network: Literal["world", "campus", "satellite"] = "world"
     draw: Literal["shared", "paid", "skip"] = "shared"
@@ -148,16 +145,6 @@ class Settings(Closed):
         if first_repeated([turn.peer for turn in self.turns]) is not None:
             raise mistake("a peer changes once at most", ("turns",))
         return self
-
-    @property
-    def checkers(self) -> int:
-        """The former name of ``validators``."""
-        return self.validators
-
-    def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
-        """Return a copy with changes, which may use former names."""
-        changes = {FORMER_NAMES.get(key, key): value for key, value in (update or {}).items()}
-        return super().model_copy(update=changes, deep=deep)
 
     @property
     def most_liars(self) -> int:

@@ -413,6 +413,6 @@ def known_traits(name: str, stored: Any = None) -> Traits:
     traits = Traits()
     for key in _STORED if isinstance(stored, Mapping) else ():
         if type(stored.get(key)) is type(getattr(traits, key)):
-            with suppress(UserError):  # a value of a later release
+            with suppress(UserError):  # a stored value that is not valid
                 traits = replace(traits, **{key: stored[key]})
     return traits

@@ -57,7 +57,7 @@ def make_cache_folder(purpose: str) -> Path:
 
 
 def close_to_others(path: Path) -> None:
-    """Take all rights from other users, as earlier releases did not; a link or their own file is left alone."""
+    """Take all rights from other users; a link or their own file is left alone."""
     with suppress(OSError):  # some file systems have no modes
         about = path.lstat()
         if about.st_mode & 0o077 and about.st_uid == os.getuid() and not path.is_symlink():

@@ -94,7 +94,7 @@ class Store(Nothing):
         path.parent.mkdir(OWNER_FOLDER, parents=True, exist_ok=True)
         self._file: BinaryIO = os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT, OWNER_FILE), "r+b")
         self._lock()
-        with suppress(OSError):  # that of an earlier release is open to all
+        with suppress(OSError):  # an existing file may be open to all
             os.fchmod(self._file.fileno(), OWNER_FILE)
         size = self._read(context) if resume else 0
         self._file.truncate(size)

@@ -237,14 +237,3 @@ def test_a_wrong_answer_is_handed_in_as_the_students_own(visit) -> None:
         assert line.endswith(f"lesson 7, seed 7: {chosen}")
 
     visit(play)
-
-
-@pytest.mark.slow
-@needs_chromium
-def test_a_link_that_says_checkers_still_sets_the_validators(visit) -> None:
-    async def play(tab: Tab) -> None:
-        await tab.start(f"{ADDRESS}#defence=check&checkers=2&steps=3", ".player .scene")
-        assert await tab.run("document.querySelector('[data-rule=validators]').value") == "2"
-        assert await tab.text("#notice") == ""
-
-    visit(play)

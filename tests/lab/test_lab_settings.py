@@ -11,7 +11,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from simdfl.errors import UserError
-from simdfl.lab.export import read_rules
 from simdfl.lab.settings import Settings, Turn, read_question
 from simdfl.simulation import build
 
@@ -68,15 +67,6 @@ def test_what_is_unknown_or_out_of_bounds_is_one_sentence(settings, sentence):
 def test_what_is_no_question_is_one_sentence(body):
     with pytest.raises(UserError):
         read_question(body)
-
-
-def test_checkers_is_still_a_name_for_the_validators():
-    meant = Settings(defence="check", validators=2)
-    assert ask(defence="check", checkers=2) == meant
-    assert Settings(defence="check").model_copy(update={"checkers": 2}) == meant
-    assert read_rules(1, ["defence=check", "checkers=2"]) == meant
-    protocol = meant.scenario().protocol
-    assert (meant.checkers, protocol.validators, protocol.checks) == (2, 2, 0)
 
 
 NAMES = {name: get_args(field.annotation) for name, field in Settings.model_fields.items()}

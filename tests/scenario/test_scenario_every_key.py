@@ -325,8 +325,7 @@ TRIALS = {
 KEYS = [key for section in json_schema()["properties"] for key, *_ in keys(section) if key not in NO_SETTINGS]
 RELEASED_KEYS = {
     line.removeprefix("scenario-key ")
-    for file in TESTS.glob("releases/*/names.txt")
-    for line in file.read_text("utf-8").splitlines()
+    for line in (TESTS / "releases/shown.txt").read_text("utf-8").splitlines()
     if line.startswith("scenario-key ")
 }
 

@@ -47,11 +47,6 @@ class Compiled:
         ``address``, or deploy it themselves by submitting to its ``"constructor"``.
     """
 
-    # Objects that earlier releases have pickled lack these three.
-    value_wei: Value = None
-    deploy = True
-    links: Mapping[int, str] = {}
-
     def __init__(
         self,
         abi: Sequence[Mapping[str, Any]] | str,

@@ -81,8 +81,7 @@ function withNeeds(settings) {
 
 function readAddress(hash) {
   const found = { settings: { ...LAB.settings }, displaced: {}, named: new Set(), turn: null, lesson: null, step: null, at: null, hidden: [], unknown: [] };
-  const present = (key) => (Object.hasOwn(LAB.former, key) ? LAB.former[key] : key);
-  const asked = [...new URLSearchParams(hash.slice(1))].map(([key, value]) => [present(key), value]);
+  const asked = [...new URLSearchParams(hash.slice(1))];
   if (!asked.some(([key]) => key in LAB.settings || ["lesson", "turn"].includes(key))) asked.push(...new URLSearchParams(LAB.start));
   const lesson = asked.find(([key]) => key === "lesson")?.[1] ?? null;
   if (lesson in LAB.lessons) {
@@ -94,7 +93,7 @@ function readAddress(hash) {
     if (key === "turn" && turn) found.turn = { peer: Number(turn[1]), becomes: turn[2], step: Number(turn[3]) };
     else if (key === "step" && value === "setup") found.step = -1;
     else if (["step", "at"].includes(key) && /^\d+$/.test(value)) found[key] = Number(value);
-    else if (key === "hide") found.hidden = value.split(",").map(present);
+    else if (key === "hide") found.hidden = value.split(",");
     else if (key in LAB.settings) setRule(found, key, typed(key, value));
     else if (!["lesson", "v"].includes(key)) found.unknown.push(key);
   }

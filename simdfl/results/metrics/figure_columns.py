@@ -454,11 +454,6 @@ OF_OVERHEAD = (
         "assurance_bytes as a share of the twin's gradient_bytes; it omits additional copies of gradients, so "
         "the overhead in bytes is bytes_ratio",
     ),
-    Column(
-        "overhead_bytes_ratio",
-        "the former name of assurance_bytes_share; the overhead in bytes is bytes_ratio",
-        bounds=SIGNED,
-    ),
 )
 OF_RATIOS = (
     Column(
@@ -514,7 +509,7 @@ OF_RATIOS = (
     ),
     Column(
         "bytes_ratio",
-        "honest_bytes over the twin's; in runs of earlier releases, the mean over all peers",
+        "honest_bytes over the twin's; if a stored run lacks that figure, the mean over all peers",
         label="bytes sent",
         unit="× twin",
     ),

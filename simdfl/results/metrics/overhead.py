@@ -26,8 +26,8 @@ IF_REACHED = ("target_s", "target_steps", "twin_target_s", *TO_TARGET)
 """Columns that are empty where a target is unreached; they have a mean only if all seeds have a value."""
 OVERHEAD = ("step", "compute", "traffic", "chain", "waiting")
 ESTIMATED = (
-    "Work and bytes until the target are estimated from a step's means, as an earlier release has kept this run "
-    "or its twin; run the sweep into a new folder to count them."
+    "Work and bytes until the target are estimated from a step's means, as this run or its twin was stored "
+    "without running totals; run the sweep into a new folder to count them."
 )
 MOSTLY = 0.5
 """A run with a larger ``timeout_share`` measures its deadline more than its protocol."""
@@ -121,7 +121,7 @@ def spent(steps: Sequence[Row], column: str, after: float) -> float | None:
 def step_costs(figures: Mapping[str, Any]) -> tuple[float | None, ...]:
     """Return a step's time, and an honest peer's busy time and bytes in it.
 
-    Earlier releases kept only the bytes of all peers, which stand in.
+    If the figures lack ``honest_bytes``, the bytes of all peers stand in.
     """
     sent = ("gradient_bytes", "assurance_bytes") if figures.get("honest_bytes") is None else ("honest_bytes",)
     parts = (("step_s",), ("gradient_work_s", "extra_work_s"), sent)
@@ -181,13 +181,11 @@ def why_times_mislead(row: Mapping[str, Any]) -> str:
 def overhead(row: Row, twin: Row) -> Row:
     """Return the :data:`.OVERHEAD_COLUMNS` from the figures of a run and of its twin."""
     added = {f"overhead_{name}_s": _minus(row[f"{name}_s"], twin[f"{name}_s"]) for name in OVERHEAD}
-    assurance = ratio(row["assurance_bytes"], twin["gradient_bytes"])
     return {
         **added,
         "overhead_time_ratio": ratio(added["overhead_step_s"], twin["step_s"]),
         "overhead_compute_ratio": ratio(added["overhead_compute_s"], twin["compute_s"]),
-        "assurance_bytes_share": assurance,
-        "overhead_bytes_ratio": assurance,
+        "assurance_bytes_share": ratio(row["assurance_bytes"], twin["gradient_bytes"]),
     }
 
 

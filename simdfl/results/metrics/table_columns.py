@@ -34,7 +34,7 @@ OF_COSTS = (
         "sent_bytes",
         "bytes that an honest peer has sent, or downloaded as in honest_served_bytes, by finished_s, set-up "
         "included; mean over the peers that never turn Byzantine; empty, like the next two, in live runs and in "
-        "those of earlier releases",
+        "folders that do not record it",
         dtype="float64",
         may_be_empty=True,
     ),

@@ -24,7 +24,7 @@ class DataSection:
 
 
 def data_section(tables: RunTables) -> DataSection | None:
-    """Return the section; None if an earlier release has stored the run."""
+    """Return the section; None if the run was stored without a description of its data."""
     sheet = data_sheet(tables)
     if sheet is None:
         return None

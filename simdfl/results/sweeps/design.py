@@ -84,7 +84,7 @@ def _chooses_protocol(tables: SweepTables, runs: pd.DataFrame, group: list[str])
         return True
     if "protocol" not in runs:
         return False
-    started = runs[runs["protocol"].astype(bool)]  # earlier releases did not record what a variant changes
+    started = runs[runs["protocol"].astype(bool)]  # the tables may not record what a variant changes
     others = [started[key].map(str) for key in [*tables.keys, "run"] if key not in group]
     return bool((started["protocol"].groupby(others).nunique() > 1).any())
 

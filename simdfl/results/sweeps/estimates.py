@@ -58,7 +58,7 @@ def counted(tables: SweepTables) -> pd.DataFrame:
     """Return all runs, without figures where they did not complete, and with derived columns.
 
     These are ``completed``, ``removed_share`` (of the Byzantine peers), ``honest_removed``, in regression ``r2``
-    and ``test_loss``, and in tables of earlier releases ``step_ratio`` and ``bytes_ratio``. A point has times and
+    and ``test_loss``, and ``step_ratio`` and ``bytes_ratio`` if the table lacks them. A point has times and
     ratios to the target only if all its completed seeds have, as the lucky ones would flatter it.
     """
     runs = tables.runs.copy(deep=False)

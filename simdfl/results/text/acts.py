@@ -11,7 +11,7 @@ MOST_NAMED = 3
 
 
 def _groups(tables: RunTables, run: str) -> list[dict[str, Any]]:
-    """Return a run's ``acts``. A live run and an earlier release have not counted; there, the schedule tells."""
+    """Return a run's ``acts``. Where these were not counted, as in a live run, the schedule tells."""
     figures = tables.figures(run)
     if "acts" in figures:
         return list(figures["acts"])

@@ -15,7 +15,7 @@ RECIPE_HEADINGS = ("who", "steps along", "optimiser", "first rate", "last rate")
 
 
 def data_sheet(tables: RunTables) -> Sheet | None:
-    """Return the table of the main run's data; None if an earlier release has stored the run."""
+    """Return the table of the main run's data; None if the run was stored without a description of its data."""
     return overview_sheet(tables.data) if tables.data else None
 
 
@@ -71,7 +71,7 @@ def _listed(heading: str, first: Sequence[str], count: int) -> str:
 
 
 def recipe_sheet(data: Mapping[str, Any]) -> Sheet | None:
-    """Return the table of the recipe in a run's data figures; None if an earlier release has stored them."""
+    """Return the table of the recipe in a run's data figures; None if the figures lack a recipe."""
     if (recipe := data.get("recipe")) is None:
         return None
     rows = [(one["who"], one["along"], one["name"], *one["rates"]) for one in recipe["optimisers"]]

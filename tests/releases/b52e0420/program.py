@@ -12,7 +12,8 @@ from simdfl.testing import check_rule
 
 
 def offered(kind):
-    return {line.split()[1] for line in Path("names.txt").read_text().splitlines() if line.startswith(f"{kind} ")}
+    lines = Path("columns.txt").read_text().splitlines()
+    return {line.split()[1] for line in lines if line.startswith(f"{kind} ")}
 
 
 class Silent(Byzantine):

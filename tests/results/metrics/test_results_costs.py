@@ -111,4 +111,3 @@ def test_a_sweep_has_the_counts_and_names_the_runs_that_lack_them(tmp_path):
     tables = collect_sweep(plan, done)
     assert tables.steps["sent_bytes"].notna().tolist() == [False, False, True, True]
     assert tables.runs["notices"].str.contains("estimated").tolist() == [True, False]
-    assert tables.runs["assurance_bytes_share"].tolist() == tables.runs["overhead_bytes_ratio"].tolist()

@@ -10,7 +10,7 @@ from simdfl.errors import UserError
 from simdfl.notices import Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import IGNORED_LIVE, LIVE, by_section, fields_by_key, is_within, marked
+from simdfl.scenario.applicability import IGNORED_LIVE, LIVE, fields_by_key, is_within, marked
 from simdfl.scenario.contract_terms import HALF_PERCENT
 from simdfl.scenario.inert_keys import changed_keys, is_changed
 from simdfl.simulation import World
@@ -19,8 +19,7 @@ from simdfl.simulation.assembly.roles import roles
 MOST_PEERS = 16
 """With more, a recovery could lack the gas for its square roots."""
 _ACCEPTED = marked(Scenario, LIVE, IGNORED_LIVE)
-FREE = {section: " ".join(names) for section, names in by_section(_ACCEPTED).items()}
-"""By section, the keys that may differ from their defaults."""
+"""The keys that may differ from their defaults."""
 DECISIONS = {
     *("gradient", "batch_poison", "sent_gradient", "sends_part", "goal"),
     *("reveals", "holds_back", "opens"),

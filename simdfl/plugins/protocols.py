@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Any, Literal, TypeVar, get_args
 
 from simdfl.errors import UserError
@@ -145,9 +145,9 @@ class Traits:
     adds_central_noise: bool = False
     sends_aggregates: bool = False
     hides_updates: bool = False
-    has_store: bool = field(default=False, kw_only=True)
-    only_store: bool = field(default=False, kw_only=True)
-    removes_peers: bool = field(default=False, kw_only=True)
+    has_store: bool = False
+    only_store: bool = False
+    removes_peers: bool = False
     twin: str = ""
     keys: frozenset[str] = frozenset()
     decisions: frozenset[str] = OF_ANY_PEER

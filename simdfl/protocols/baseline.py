@@ -47,8 +47,8 @@ class BaselineJob:
     rng: Rng
     trace: Tracer
     n_sampled: int | None = None
-    tally: UpdateTally = field(default_factory=UpdateTally, repr=False, compare=False, kw_only=True)
-    poisson_rate: float | None = field(default=None, kw_only=True)
+    tally: UpdateTally = field(default_factory=UpdateTally, repr=False, compare=False)
+    poisson_rate: float | None = None
     _samples: dict[int, list[int]] = field(default_factory=dict, repr=False, compare=False)
     _randomness: Memo = field(default_factory=lambda: Memo(8), init=False, repr=False, compare=False)
 

@@ -76,23 +76,23 @@ class NodeJob:
     skipped: set[int] = field(default_factory=set)
     """The steps in which an honest node has made no update."""
     is_honest: Callable[[int], bool] = lambda peer: True
-    poisson_rate: float | None = field(default=None, kw_only=True)
+    poisson_rate: float | None = None
     """Under central noise, the probability with which each client is sampled."""
-    on_personal_model: Callable[[int, Any], None] = field(default=lambda client, weights: None, kw_only=True)
+    on_personal_model: Callable[[int, Any], None] = lambda client, weights: None
     """Is told the weights (d,) with which a server's client finishes a step."""
-    first_attack_step: int = field(default=0, kw_only=True)
-    has_private_data: bool = field(default=False, kw_only=True)
-    store: Any = field(default=None, kw_only=True)
+    first_attack_step: int = 0
+    has_private_data: bool = False
+    store: Any = None
     """Its :class:`~simdfl.protocols.node.store.ContentStore`."""
-    assembly: Any = field(default=None, kw_only=True)
+    assembly: Any = None
     """Its :class:`~simdfl.protocols.node.assembly.Assembly`, once a peer has finished with a part of a model."""
-    beacon: Any = field(default=None, kw_only=True)
+    beacon: Any = None
     """Its :class:`~simdfl.protocols.node.beacon.NodeBeacon`."""
-    owner: Any = field(default=None, kw_only=True)
+    owner: Any = None
     """Who acts as the contracts' owner: the server, or a :class:`~simdfl.protocols.node.owner.NodeOwner`."""
-    on_served: Callable[[int, int], None] = field(default=lambda peer, size_bytes: None, kw_only=True)
+    on_served: Callable[[int, int], None] = lambda peer, size_bytes: None
     """Is told the bytes that the store, a view or long events bring to a peer."""
-    genesis_timestamp_s: int = field(default=0, kw_only=True)
+    genesis_timestamp_s: int = 0
     """By how much the clock of compiled contracts is ahead of simulated time."""
     _cohorts: dict[int, tuple[int, ...]] = field(default_factory=dict, repr=False)
 

@@ -49,7 +49,7 @@ class About:
     peers: Sequence[Row]
     links: Sequence[Sequence[int]]
     local_steps: int = 1
-    local_epochs: int = field(default=0, kw_only=True)
+    local_epochs: int = 0
     terms: Terms | None = None
     is_anchored: bool = False
     others: Mapping[str, Mapping[int, float]] = field(default_factory=dict)

@@ -114,7 +114,7 @@ class Step:
     cases: list[Case] = field(default_factory=list)
     """Opened, voted on or decided in this step."""
     removals: list[Removal] = field(default_factory=list)
-    fines: list[Removal] = field(default_factory=list, kw_only=True)
+    fines: list[Removal] = field(default_factory=list)
     """Of peers that lose a part of their stake and stay, where the table ``removals`` tells the story."""
     joined: list[int] = field(default_factory=list)
     left: list[int] = field(default_factory=list)
@@ -134,7 +134,7 @@ class Step:
     """Of the model after the step."""
     local_steps: int = 1
     """How many steps a peer makes on its own before it sends their sum; one is the gradient itself."""
-    local_epochs: int = field(default=0, kw_only=True)
+    local_epochs: int = 0
     """Its passes over its samples, where these are counted in place of steps."""
     sent: dict[int, tuple[float | None, float | None]] = field(default_factory=dict)
     """By peer, how its gradient compares with the others': relative length and cosine."""

@@ -21,8 +21,9 @@ learning:
     name: logistic
   privacy:
     data: private
-    partition: dirichlet
-    alpha: 0.5
+  partition:
+    name: dirichlet
+    params: {alpha: 0.5}
   evaluate_every: 10
 beacon:
   group: ideal

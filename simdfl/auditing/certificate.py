@@ -20,11 +20,10 @@ from simdfl.auditing.weaknesses import LIMITS
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
 from simdfl.errors import UserError
-from simdfl.releases.revisions import COMMITS
+from simdfl.formats.manifests import WITHDRAWN
 from simdfl.support.canonical import canonical_json
 
 FORMAT = "simdfl.certificate.v5"
-FIRST_FORMAT = "simdfl.certificate.v1"
 LONGEST = 300
 """Maximum length of a sentence with ordinary numbers in it, in characters."""
 
@@ -81,7 +80,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
             f"{path}: is missing, or holds no certificate; give one that 'simdfl audit --certify' has written"
         ) from error
     statement = found.get("statement")
-    if not isinstance(statement, dict) or statement.get("format") not in (FORMAT, FIRST_FORMAT):
+    if not isinstance(statement, dict) or statement.get("format") not in (FORMAT, *WITHDRAWN):
         raise Unusable(f"the certificate is not of the format {FORMAT}; ask its auditor for a new one")
     require_usual_layout("the certificate", data, found)
     if len(found) > 3:  # extra fields are unsigned, and could mislead a reader
@@ -89,11 +88,8 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     auditor = as_bytes("auditor", found.get("auditor"), 20)
     if not verify(_digest(statement), as_bytes("signature", found.get("signature"), 65), auditor):
         raise Unusable("the certificate is not signed by the auditor that it names, or was changed since")
-    if statement["format"] == FIRST_FORMAT:
-        raise Unusable(
-            f"the certificate is signed by {auditor.hex()}, but for an audit that was unsound and has been "
-            f"withdrawn, so it shows nothing; only commit {COMMITS['v1']} of simdfl compares it with its folder"
-        )
+    if why := WITHDRAWN.get(statement["format"]):
+        raise Unusable(f"the certificate is signed by {auditor.hex()}, but {why}")
     level, steps, checked = (statement.get(name, -1) for name in ("level", "steps", "steps_checked"))
     are_numbers = {type(level), type(steps), type(checked)} == {int}
     limits, exceptions = statement.get("limits"), statement.get("exceptions")

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from simdfl.auditing.certificate import as_file, certify, read_certificate, read_key
+from simdfl.auditing.codes import Code
 from simdfl.auditing.inspection import EXIT_STATUS, Outcome, Request, inspect
 from simdfl.auditing.provided import Provided
-from simdfl.auditing.published import FIRST_FORMAT
 from simdfl.auditing.reading import read_json
 from simdfl.auditing.report import (
     CANNOT_BE_PREVENTED,
@@ -64,8 +64,8 @@ def audit_folder(arguments: Namespace) -> int:
     request = Request(arguments.folder, arguments.level, steps, coin, arguments.head or "")
     request = replace(request, provided=provided, model=arguments.model, settled=settled)
     outcome = inspect_in_time(request, arguments)
-    is_too_old = FIRST_FORMAT in outcome.findings.not_derived
-    print(f"NOT DERIVED: {FIRST_FORMAT}\n" if is_too_old else as_text(outcome), end="")
+    is_unread = outcome.settings is None and outcome.findings.not_derived_codes == [Code.OTHER_VERSION]
+    print(f"NOT DERIVED: {outcome.findings.not_derived[0]}\n" if is_unread else as_text(outcome), end="")
     if arguments.json is not None:
         _write(arguments.json, json.dumps(as_record(outcome), indent=2) + "\n")
     if key is not None and not outcome.is_derived:

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 
+from simdfl import REVISION
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.notices import Notice
 from simdfl.plugins.own_code import are_current, loaded_sources
 from simdfl.plugins.registry import load_named
-from simdfl.releases.revisions import revision_of
 from simdfl.scenario import Scenario, scenario_digest
 from simdfl.scenario.sections import Output
 from simdfl.support.folders import cache_folder, make_cache_folder
@@ -117,6 +117,6 @@ def run_context(scenario: Scenario) -> bytes:
     from simdfl.learning.engine.lanes import environment
 
     bare = scenario.model_copy(update={"output": Output()})
-    words = [scenario_digest(bare), revision_of(scenario), *environment().values()]
+    words = [scenario_digest(bare), REVISION, *environment().values()]
     words += [f"{library} {version(library)}" for library in NUMERICS]
     return digest("simdfl/progress", *[word.encode() for word in words])

@@ -12,10 +12,9 @@ from functools import cache
 from importlib.metadata import version
 from typing import Any
 
-from simdfl import __version__
+from simdfl import REVISION, __version__
 from simdfl.errors import UserError
 from simdfl.execution.shipping import tidy_worker
-from simdfl.releases.revisions import revisions
 from simdfl.results.sweeps.environments import differences
 from simdfl.support.folders import processor_kind
 
@@ -194,7 +193,7 @@ def _client_of(scheduler: Scheduler) -> AbstractContextManager[Any]:
 
 def worker_version() -> str:
     """Return the version of simdfl that a worker runs, and the revision of its results."""
-    return f"{__version__} (revision {revisions()[-1]})"
+    return f"{__version__} (revision {REVISION})"
 
 
 def worker_arithmetic() -> dict[str, str]:

@@ -6,7 +6,8 @@ the release that introduced it.
 
 from __future__ import annotations
 
-from simdfl import REVISION
+FIRST_COMMIT = "42a25db"
+"""Release 0.1.0, whose protocol is no longer executed; its formats are those of version 1."""
 
 FIRST = "0.2.0.dev0"
 """The revision of commit b52e0420, and of everything stored without one."""
@@ -38,6 +39,9 @@ PROGRESS = "0.9.0.dev1"
 AS_IN_SCRIPTS = "0.9.0.dev5"
 """The revision from which labels, columns and recipes mean what they do in a training script."""
 
+RESOLVED = "0.10.0.dev0"
+"""The revision from which a run records every setting as it was resolved."""
+
 REVISIONS = (
     FIRST,
     AS_LIBRARIES_DO,
@@ -49,9 +53,9 @@ REVISIONS = (
     AS_YIELDED,
     PROGRESS,
     AS_IN_SCRIPTS,
-    REVISION,
+    RESOLVED,
 )
-"""All that an audit can execute, oldest first. Before ``REVISION`` changes, its value is added here."""
+"""All that an audit can execute, oldest first. The last is :data:`simdfl.REVISION`."""
 
 
 def is_before(revision: str, change: str) -> bool:

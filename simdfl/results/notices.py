@@ -7,8 +7,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from simdfl.notices import CODES, EXPLODED_UNDER_ATTACK, INERT_KEY, INPUT_NOTE, OTHER, Notice, restorer
-from simdfl.releases.old_notices import with_codes
+from simdfl.notices import CODES, EXPLODED_UNDER_ATTACK, INERT_KEY, INPUT_NOTE, OTHER, Notice, as_notice, restorer
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert_keys import changed_keys, inert_keys, inert_notices
 
@@ -43,9 +42,7 @@ def own_notices(
     scenario: Scenario, notices: Sequence[str], main: Scenario, of_main: Sequence[str]
 ) -> list[Notice]:
     """Return those `notices` of a baseline that say something new beside the scenario `main` and its notices."""
-    others = [
-        one for one in with_codes(notices, inert_notices(scenario)) if one.code not in _EXPECTED_OF_BASELINES
-    ]
+    others = [one for one in map(as_notice, notices) if one.code not in _EXPECTED_OF_BASELINES]
     if scenario.protocol.arithmetic == main.protocol.arithmetic:  # chosen for the audit of the main run
         others = [one for one in others if one.code != "unportable_rule"]
     return [notice for notice in [*inert_notices(scenario, main), *others] if notice not in of_main]

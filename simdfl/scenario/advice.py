@@ -15,13 +15,14 @@ from dataclasses import dataclass, replace
 from simdfl.errors import UserError, on_one_line
 from simdfl.notices import collecting
 from simdfl.scenario.load import SHIPPED, Loaded, finish
-from simdfl.scenario.parsing.conflicts import path_of, value_at
+from simdfl.scenario.parsing.conflicts import path_of
 from simdfl.scenario.parsing.edits import cured
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.normalise import tidy
 from simdfl.scenario.parsing.requests import Request, Settings
 from simdfl.scenario.repairs import Requirements, Trial, repaired
 from simdfl.scenario.undercuts import Undercut, undercuts
+from simdfl.support.trees import value_at
 
 MOST_ROUNDS = 4
 """Times that settings are read back and repaired again."""

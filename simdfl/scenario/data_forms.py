@@ -38,13 +38,3 @@ def partition_of_lists(section: Any) -> Any:
         section = {"name": section}
     is_file = isinstance(section, dict) and isinstance(section.get("name"), NamedFile)
     return _with_file(section, "indices") if is_file else section
-
-
-def with_partition_moved(learning: Any) -> Any:
-    """Return ``learning`` with a file, lists or a function moved from the older key to ``partition``."""
-    privacy = learning.get("privacy") if isinstance(learning, dict) else None
-    given = privacy.get("partition") if isinstance(privacy, dict) else None
-    is_new = isinstance(given, (dict, list, NamedFile)) or (isinstance(given, str) and ":" in given)
-    if not is_new or not isinstance(privacy, dict) or learning.get("partition") is not None:
-        return learning
-    return {**learning, "partition": given, "privacy": {**privacy, "partition": "iid"}}

@@ -1,4 +1,4 @@
-"""What a job declares of its scenario: only what differs from the defaults, so that a new key moves no digest."""
+"""What a job declares of its scenario: every setting in full, so that no reader depends on a default."""
 
 from __future__ import annotations
 
@@ -8,10 +8,14 @@ from typing import Any
 
 from pydantic import ValidationError, create_model
 
-from simdfl.scenario.applicability import UNDECLARED, by_section, marked
+from simdfl.scenario.applicability import BESIDE_CONTRACTS, UNDECLARED, by_section, marked
+from simdfl.scenario.contract_terms import name_manifest
 from simdfl.scenario.fields import Section
 from simdfl.scenario.schema import Scenario
 
+FORMAT = "simdfl.manifest.v3"
+DRAWS_LABEL = "simdfl.manifest.v2"
+"""Hashed into the name of a job's draws; another text would change every draw."""
 _UNDECLARED = by_section(marked(Scenario, UNDECLARED))
 OUTSIDE = set(_UNDECLARED[""])
 """The sections that a job does not declare: adversaries, faults, churn, the network, and where results go."""
@@ -31,11 +35,15 @@ def _excluded() -> dict[str, Any]:
 
 
 def declare(scenario: Any) -> dict[str, Any]:
-    """Return the declared settings of a scenario that differ from the defaults, as JSON values."""
+    """Return all declared settings of a scenario, as JSON values."""
+    settings: dict[str, Any] = scenario.model_dump(mode="json", exclude=_excluded())
+    return settings
+
+
+def deviations(scenario: Any) -> dict[str, Any]:
+    """Return the declared settings that differ from the defaults. A new key moves none of them."""
     excluded = _excluded()
-    if scenario.learning.privacy.data == "public":  # the older keys of a partition are declared as the new one
-        learning = scenario.learning.model_copy(update={"partition": scenario.learning.chosen_partition})
-        scenario = scenario.model_copy(update={"learning": learning})
+    if scenario.learning.privacy.data == "public":
         excluded["learning"]["privacy"] = True
     settings = scenario.model_dump(mode="json", exclude=excluded, exclude_defaults=True)
     rounds = settings.get("learning", {}).get("local_steps") or {}
@@ -44,16 +52,30 @@ def declare(scenario: Any) -> dict[str, Any]:
     return {key: value for key, value in settings.items() if value != {}}
 
 
+def name_draws(manifest: dict[str, Any]) -> bytes:
+    """Return the digest that seeds a job's draws, given a manifest whose configuration has the `deviations`.
+
+    It leaves out what the manifest says of versions, source files and the processor: a seed gives the same draws
+    wherever data and first weights are the same. It leaves out :data:`.BESIDE_CONTRACTS` too, so that a job has
+    the same draws with these keys and without. With ``beacon.paired`` nothing is left, as the manifest's
+    deadlines follow from links and devices.
+    """
+    settings = dict(manifest["configuration"])
+    if settings.get("beacon", {}).get("paired"):
+        return name_manifest({})
+    protocol = {key: value for key, value in settings.pop("protocol", {}).items() if key not in BESIDE_CONTRACTS}
+    job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic", "code")}
+    settings |= {"protocol": protocol} if protocol else {}
+    return name_manifest(job | {"format": DRAWS_LABEL, "configuration": settings})
+
+
 def complete(declared: Any) -> Any:
-    """Return declared settings with all defaults filled in: sections and keys are a scenario's.
+    """Return declared settings as an object whose sections and keys are a scenario's.
 
     Raises
     ------
     ValueError
         If they are not what :func:`declare` can have written.
-
-    >>> complete({"seed": 3}).protocol.name
-    'verified'
     """
     try:
         settings = _settings().model_validate_json(json.dumps(declared))
@@ -61,7 +83,7 @@ def complete(declared: Any) -> Any:
         where = ".".join(map(str, error.errors()[0]["loc"]))
         raise ValueError(f"its configuration has an impossible {where or 'form'}") from None
     if declare(settings) != declared:
-        raise ValueError("its configuration has settings without an effect")
+        raise ValueError("its configuration lacks settings, or has some without an effect")
     return settings
 
 

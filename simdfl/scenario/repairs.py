@@ -18,13 +18,14 @@ from simdfl.scenario.catalogue import catalogue_key, names_at
 from simdfl.scenario.fields import Path
 from simdfl.scenario.inert_keys import protocol_for
 from simdfl.scenario.load import finish
-from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
+from simdfl.scenario.parsing.conflicts import Conflict, path_of
 from simdfl.scenario.parsing.edits import cured
 from simdfl.scenario.parsing.locate import Origin, Tree, dotted
 from simdfl.scenario.parsing.misplaced import IN_ITS_PLACE, is_unknown_name, with_cure
 from simdfl.scenario.parsing.normalise import tidy
 from simdfl.scenario.parsing.overrides import baseline_tree
 from simdfl.scenario.schema import RESERVED_BASELINE, Scenario
+from simdfl.support.trees import value_at
 
 MOST_CURES = 30
 

@@ -23,7 +23,6 @@ from simdfl.scenario.applicability import (
     protocol_traits,
     uses_overlay,
 )
-from simdfl.scenario.digest import content_of
 from simdfl.scenario.editor_schema import narrowed, widened
 from simdfl.scenario.fields import Label, Path, Section, Whole, check_all, first_repeated, mistake
 from simdfl.scenario.privacy_checks import check_privacy
@@ -332,7 +331,7 @@ def scenario_digest(scenario: Scenario) -> str:
     the baselines and the output section are left out, because they do not change the run. Of Python objects and
     files the content counts, not only the name.
     """
-    return content_digest(content_of(scenario, NOT_DIGESTED))
+    return content_digest(scenario.model_dump(exclude=NOT_DIGESTED))
 
 
 def content_digest(content: dict[str, Any]) -> str:

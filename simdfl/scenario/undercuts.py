@@ -18,13 +18,14 @@ from simdfl.plugins.registry import is_own
 from simdfl.scenario.applicability import is_routed, is_within, protocol_traits
 from simdfl.scenario.fields import Path
 from simdfl.scenario.inert_keys import inert_keys, protocol_for
-from simdfl.scenario.parsing.conflicts import path_of, value_at
+from simdfl.scenario.parsing.conflicts import path_of
 from simdfl.scenario.parsing.idioms import LOCAL_TRAINING, is_number
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.yaml_text import inline
 from simdfl.scenario.rates import LOCAL, OUTER, unusable_rates
 from simdfl.scenario.schema import Scenario
 from simdfl.support.formatting import listed
+from simdfl.support.trees import value_at
 
 OVERRIDDEN_BY = {
     "chain.profile": ("chain.block_time_s", "chain.gas_limit", "chain.finality_blocks", "chain.source"),
@@ -308,11 +309,6 @@ def _without_effect(edited: Edited) -> Iterator[Undercut]:
 
 
 def _giving_effect(edited: Edited, key: str) -> Cure:
-    if key == "learning.privacy.alpha":
-        return {
-            key: REMOVE,
-            "learning.partition": {"name": "dirichlet", "params": {"alpha": edited.written(key)}},
-        }
     if _is_used(edited, key) or edited.changes("protocol.name"):
         return {}
     if is_within(key, ["topology"]):

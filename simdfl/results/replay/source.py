@@ -7,14 +7,13 @@ from pathlib import Path
 
 from contracts_model.terms import Terms
 from simdfl.auditing.findings import Unusable
-from simdfl.auditing.published import FIRST_FORMAT, open_published
+from simdfl.auditing.published import open_published
 from simdfl.errors import UserError
 from simdfl.results.replay.calls import Block, read_blocks, told_blocks
 from simdfl.results.replay.lines import HARM, About, Lines, mean_latency_s, one_way_links
 from simdfl.results.replay.own_chain import blocks_by_step
 from simdfl.results.replay.story import SETUP
 from simdfl.results.storage.folder_reader import main_run
-from simdfl.results.storage.migration import RUN_V1
 from simdfl.results.storage.tables import RunTables
 from simdfl.simulation.recording.result import Row, RunResult
 
@@ -40,8 +39,8 @@ class Recorded:
     def __init__(self, tables: RunTables, run: str, source: Path | RunResult) -> None:
         self.tables, self.run = tables, run or tables.main
         self.where = str(source) if isinstance(source, Path) else tables.title
-        if tables.provenance["format"] == RUN_V1:
-            raise UserError(f"{self.where}: {FIRST_FORMAT}")
+        if tables.why_no_replay:
+            raise UserError(f"{self.where}: {tables.why_no_replay}")
         self.terms: Terms | None = None
         self.blocks: Iterable[Block] = ()
         self.base_blocks: Iterable[Block] = ()

@@ -15,11 +15,10 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from simdfl import __version__
+from simdfl import REVISION, __version__
 from simdfl.notices import CODES, pack_codes
 from simdfl.plugins.protocols import traits_of
 from simdfl.plugins.registry import is_own, load_named
-from simdfl.releases.revisions import RULES, revision_of
 from simdfl.results.metrics.columns import TABLES
 from simdfl.results.metrics.overhead import given_target, reaching
 from simdfl.results.metrics.run_metrics import run_figures
@@ -128,7 +127,7 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
     provenance: dict[str, Any] = {
         "format": FORMAT,
         "simdfl": __version__,
-        "rules": RULES,
+        "rules": REVISION,
         "scenario": str(loaded.scenario.name),
         "scenario_digest": loaded.digest,
         "identity": _identity_as_run(scenarios, results),
@@ -181,8 +180,7 @@ def run_identity(scenarios: Mapping[str, Scenario]) -> str:
         name: [scenario_digest(scenario), load_named(scenario.model_dump())]
         for name, scenario in scenarios.items()
     }
-    revision = revision_of(*scenarios.values())
-    return hashlib.sha256(json.dumps([revision, digests], sort_keys=True).encode()).hexdigest()
+    return hashlib.sha256(json.dumps([REVISION, digests], sort_keys=True).encode()).hexdigest()
 
 
 def setting_of(scenario: Scenario) -> dict[str, Any]:

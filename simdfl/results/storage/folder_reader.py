@@ -13,10 +13,11 @@ import pyarrow as pa
 from pyarrow import parquet
 
 from simdfl.errors import SimdflError, UserError, on_one_line, printable
-from simdfl.results.metrics.columns import TABLES
+from simdfl.formats.tables import NO_REPLAY, RUN_V1, completed, completed_runs, may_lack, provenance_of_v1
+from simdfl.results.metrics.columns import RUN_COLUMNS, TABLES
+from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.results.storage.examples import EXAMPLES, read_examples
 from simdfl.results.storage.leakage import image_file, read_images
-from simdfl.results.storage.migration import NOT_IN_V1, RUN_V1, completed, completed_runs, provenance_of_v1
 from simdfl.results.storage.tables import (
     FORMAT,
     PROVENANCE,
@@ -27,8 +28,6 @@ from simdfl.results.storage.tables import (
 )
 from simdfl.scenario.load import read_text
 
-LATER_TABLES = ("partition", "classes", "links", "recorded", "events", "aggregation")
-"""Tables that older folders of the same format lack."""
 CONTROLS = r"[^\PC\n\t]"
 """Characters that would not only be shown."""
 
@@ -59,14 +58,13 @@ def read_folder(path: Path, *, unfinished: bool = False) -> RunTables | SweepTab
 def _read_run(path: Path) -> RunTables:
     provenance = _read_provenance(path / PROVENANCE)
     is_first = provenance["format"] == RUN_V1
-    absent = {name for name in LATER_TABLES if not os.path.lexists(path / f"{name}.parquet")}
-    stored = {
-        name: _read(path, name) for name in TABLES if name not in absent | (NOT_IN_V1 if is_first else set())
-    }
-    tables = {name: completed(name, stored.get(name)) for name in TABLES}
+    absent = {name for name in may_lack(provenance["format"]) if not os.path.lexists(path / f"{name}.parquet")}
+    stored = {name: _read(path, name) for name in TABLES if name not in absent}
+    tables = {name: completed(stored.get(name), [*RUN_COLUMNS, *TABLES[name]]) for name in TABLES}
     if is_first:
         _refuse_link(path / "scenario.yaml")
-        provenance = _printable(provenance_of_v1(provenance, tables, read_text(path / "scenario.yaml")))
+        scenario_text = read_text(path / "scenario.yaml")
+        provenance = _printable(provenance_of_v1(provenance, tables, scenario_text, run_figures))
     images = {}
     for number, run in enumerate(provenance["runs"]):
         if os.path.lexists(file := image_file(path, number)):
@@ -74,7 +72,7 @@ def _read_run(path: Path) -> RunTables:
             images[run] = read_images(file)
     _refuse_link(path / EXAMPLES)
     examples = read_examples(path / EXAMPLES) if (path / EXAMPLES).exists() else None
-    return RunTables(provenance, tables, images, examples)
+    return RunTables(provenance, tables, images, examples, NO_REPLAY if is_first else "")
 
 
 @contextmanager

@@ -12,7 +12,6 @@ from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables, short_name
 from simdfl.results.sweeps.estimates import counted, target_of
 from simdfl.scenario import Scenario
-from simdfl.scenario.digest import content_of
 from simdfl.scenario.schema import NOT_DIGESTED
 from simdfl.scenario.sweeps.points import MAIN, Plan
 from simdfl.scenario.sweeps.sweep_file import VARIANTS
@@ -66,7 +65,7 @@ def _identity(text: str) -> str:
 
 
 def _settings(scenario: Scenario, show: Callable[[str], str] = as_written) -> dict[str, str]:
-    content = map_texts(content_of(scenario, NOT_DIGESTED), show)
+    content = map_texts(scenario.model_dump(exclude=NOT_DIGESTED), show)
     return {key: value for key, value in _by_path(content, ()) if key not in ("name", "seed")}
 
 

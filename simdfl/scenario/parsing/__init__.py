@@ -3,7 +3,7 @@
 * ``yaml_text``, ``locate``: the YAML dialect, and the file and line of each value
 * ``overrides``: ``--set`` and the changes of baselines
 * ``normalise``: units, spellings and short forms in their canonical form
-* ``old_keys``, ``foreign_names``: keys of earlier releases, and other libraries' names
+* ``foreign_names``: other libraries' names
 * ``recipes``: torch's optimisers, schedulers and losses as plain settings
 * ``files``, ``site_files``: files that a scenario names
 * ``peer_count``, ``regression_rate``, ``fallbacks``: defaults that follow from other settings

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from simdfl.errors import Cure, UserError
 from simdfl.scenario.fields import Path
@@ -55,13 +54,3 @@ def path_of(key: str) -> Path:
     ('adversaries', 0, 'name')
     """
     return tuple(int(part) if part.isdecimal() and len(part) < 10 else part for part in key.split("."))
-
-
-def value_at(value: Any, path: Path) -> Any:
-    """Return the part of plain data at a path, or None."""
-    for part in path:
-        if isinstance(value, (list, tuple)):
-            value = value[part] if isinstance(part, int) and part < len(value) else None
-        else:
-            value = value.get(part) if isinstance(value, dict) else None
-    return value

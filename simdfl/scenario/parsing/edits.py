@@ -8,11 +8,12 @@ from typing import Any
 
 from simdfl.errors import REMOVE, Cure
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.conflicts import path_of, value_at
+from simdfl.scenario.parsing.conflicts import path_of
 from simdfl.scenario.parsing.locate import Origin, Tree, dotted
 from simdfl.scenario.parsing.normalise import respelled, tidy
 from simdfl.scenario.parsing.overrides import baseline_tree, block_changes
 from simdfl.scenario.parsing.yaml_text import inline
+from simdfl.support.trees import value_at
 
 
 def cured(tree: Tree, cure: Cure, cause: Path, baseline: str = "") -> Tree:

@@ -30,10 +30,10 @@ from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.locate import Origin, Tree
 from simdfl.scenario.parsing.normalise import DATASET, PATH_BEGINNINGS
 from simdfl.scenario.parsing.site_files import matching, told_apart
+from simdfl.support.trees import value_at
 
 FILE_KEYS = {"peers.table", "learning.initial_weights"}
 """Keys outside ``params`` whose text always names a file."""
@@ -42,12 +42,11 @@ FOLDER_KEYS = {"learning.model.params.base", "learning.dataset.params.tokenizer"
 NAME_OR_FILE_KEYS = {
     *("topology", "topology.name", "network.latency", "peers.device"),
     *("learning.dataset", "learning.dataset.name", "learning.partition", "learning.partition.name"),
-    "learning.privacy.partition",
 }
 """Keys whose text is a registered name, ``module:Name`` or a file."""
 DATA_KEY = re.compile(r"learning\.dataset(\.name|(?P<parameter>\.params\.(test_)?file(\..*)?))?")
 """Keys that take data files, also as a list or a pattern."""
-TABLE_KEY = re.compile(r"peers\.(table|device)|learning\.(privacy\.)?partition(\.name)?")
+TABLE_KEY = re.compile(r"peers\.(table|device)|learning\.partition(\.name)?")
 """Other keys whose files have the limit of data files."""
 GRAPH_KEYS = {"topology.params.graphs": "graph_sequence", "topology.params.matrix": "mixing_matrix"}
 """Parameters that take files of graphs, with the topology that has them."""
@@ -196,7 +195,6 @@ def _is_whole_graph(key: str, path: Path) -> bool:
 
 def _is_name(key: str, text: str) -> bool:
     """Return whether a text is registered at a key or names code, which comes before a file without an ending."""
-    key = key.replace("privacy.", "")
     names = names_at(key) or names_at(f"{key}.name")
     return ":" in text or match(text, names) is not None or bool(foreign_name(text, names))
 

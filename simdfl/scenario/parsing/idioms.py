@@ -14,10 +14,11 @@ from simdfl.errors import REMOVE, Cure
 from simdfl.inputs.quantities import QuantityError, read_number
 from simdfl.inputs.typed_values import FLAGS
 from simdfl.plugins.spelling import fold, match
-from simdfl.scenario.parsing.conflicts import path_of, value_at
+from simdfl.scenario.parsing.conflicts import path_of
 from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.scenario.parsing.normalise import respelled
 from simdfl.scenario.parsing.written import name_at, names_for, parameters_at, peers_written
+from simdfl.support.trees import value_at
 
 AMOUNT = re.compile(r"\d+(\.\d+)? ?[A-Za-zµ%]*(/s)?")
 MOST_ETH = 10**6

@@ -16,7 +16,7 @@ from simdfl.plugins.spelling import corrected, fold, match, suggest
 from simdfl.scenario.catalogue import KINDS_AT, catalogue_key, names_at
 from simdfl.scenario.editor_schema import SHORT_KEYS
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
+from simdfl.scenario.parsing.conflicts import Conflict, path_of
 from simdfl.scenario.parsing.error_messages import describe, schema_at
 from simdfl.scenario.parsing.idioms import LOCAL_TRAINING, idiom_cure, is_amount, is_number, merged, why_no_key
 from simdfl.scenario.parsing.locate import Tree, dotted
@@ -24,6 +24,7 @@ from simdfl.scenario.parsing.several_values import sweep_hint, with_right_number
 from simdfl.scenario.parsing.written import name_at, names_for, parameters_at, peers_written
 from simdfl.scenario.parsing.yaml_text import inline
 from simdfl.support.formatting import listed
+from simdfl.support.trees import value_at
 
 GROUPS = ("adversaries", "faults")
 AMOUNTS: dict[Path, tuple[str, ...]] = {

@@ -19,22 +19,21 @@ from simdfl.errors import UserError
 from simdfl.plugins.references import with_site_files
 from simdfl.scenario.data_forms import partition_of_lists
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.error_messages import default_at, describe
 from simdfl.scenario.parsing.idioms import is_amount, size_key
 from simdfl.scenario.parsing.locate import Origin, Tree, dotted, read_value
 from simdfl.scenario.parsing.normalise import DATASET, canonical, respelled, tidy
 from simdfl.scenario.parsing.recipes import holds_recipe, implied_by
+from simdfl.support.trees import value_at
 
 # Options are reported after the mistakes in the file.
 AFTER_ALL_LINES = 2**31
 SIZES = {"fraction", "count", "peers"}
 """Ways to say how large a group of peers is, of which a group has one."""
-PARTITIONS = {("learning", "partition"), ("learning", "privacy", "partition")}
-"""Keys at which index lists are short for a section."""
+PARTITION = ("learning", "partition")
+"""The key at which index lists are short for a section."""
 OF_ANY_FORM = {
     ("peers", "table"),
-    ("learning", "privacy", "partition"),
     ("learning", "dataset", "params", "file"),
     ("learning", "dataset", "params", "test_file"),
     ("learning", "dataset", "params", "test"),
@@ -220,7 +219,7 @@ def _walk(tree: Tree, change: Change) -> tuple[Any, Path]:
         path = (*path, key)
         if isinstance(here, list) and key == len(here):
             here.append(None)
-        if not str(following).isdecimal() and path in PARTITIONS and isinstance(_get(here, key), list):
+        if not str(following).isdecimal() and path == PARTITION and isinstance(_get(here, key), list):
             here[key] = partition_of_lists(here[key])
         is_replaced = (
             path in OF_ANY_FORM and len(path) in change.mappings and not isinstance(_get(here, key), dict)

@@ -98,9 +98,7 @@ def _sites(learning: Any) -> int:
     section = dataset_of_file(learning.get("dataset")) if isinstance(learning, dict) else None
     if not isinstance(section, dict) or not isinstance(params := section.get("params", {}), dict):
         return 0
-    partition, privacy, name = learning.get("partition"), learning.get("privacy"), section.get("name")
-    if partition is None and isinstance(privacy, dict) and privacy.get("partition", "iid") != "iid":
-        return 0
+    partition, name = learning.get("partition"), section.get("name")
     is_by_site = partition is None or (isinstance(partition, dict) and partition.get("name") == "users")
     if not is_by_site or params.get("user") is not None:
         return 0

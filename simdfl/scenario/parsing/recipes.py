@@ -19,9 +19,9 @@ from simdfl.plugins import step_functions, torch_recipes
 from simdfl.plugins.references import Reference, references_in
 from simdfl.plugins.torch_recipes import Settings
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.error_messages import default_at
 from simdfl.scenario.parsing.locate import NameRead, Tree, dotted
+from simdfl.support.trees import value_at
 
 LOSS = ("learning", "loss")
 OUTER, LOCAL = OPTIMISERS = (("learning", "optimiser"), ("learning", "local_steps", "optimiser"))

@@ -9,11 +9,11 @@ from typing import Any
 
 from simdfl.errors import REMOVE
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.error_messages import schema_at
 from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.scenario.parsing.normalise import tidy
 from simdfl.scenario.parsing.overrides import Change, apply
+from simdfl.support.trees import value_at
 
 MOST_SETTINGS = 60
 

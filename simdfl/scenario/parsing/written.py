@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from simdfl.scenario.catalogue import Parameters, catalogue_key, names_at
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.error_messages import default_at
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.normalise import NAME_KEYS
+from simdfl.support.trees import value_at
 
 
 def names_for(section: Path) -> dict[str, Parameters]:

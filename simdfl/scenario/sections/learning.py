@@ -9,7 +9,7 @@ from pydantic import Field, model_validator
 from simdfl.errors import REMOVE
 from simdfl.plugins.registry import is_own
 from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, protocol_traits, replays_moments
-from simdfl.scenario.data_forms import dataset_of_file, partition_of_lists, with_partition_moved
+from simdfl.scenario.data_forms import dataset_of_file, partition_of_lists
 from simdfl.scenario.fields import (
     PARAMS,
     BatchSize,
@@ -333,16 +333,11 @@ class Leakage(Section):
     iterations: Count = Field(default=1000, description="Optimiser steps of the inversion, and of its control.")
 
 
-def _takes_alpha(scenario: Any) -> bool:
-    chosen, given = scenario.learning.chosen_partition, scenario.learning.partition
-    return chosen is not None and chosen.name == "dirichlet" and (given is None or "alpha" not in given.params)
-
-
 def privacy_needs_recomputing(learning: Any) -> bool:
     """Return whether ``learning.privacy.data`` can matter only to peers that recompute gradients."""
     # Private data of the user's own stay out of the result folder.
     is_own_data = ":" in learning.dataset.name or "file" in learning.dataset.params
-    return bool(learning.chosen_partition) and not learning.privacy.dp and not is_own_data
+    return bool(learning.partition) and not learning.privacy.dp and not is_own_data
 
 
 def _never_recomputes(scenario: Any) -> bool:
@@ -354,8 +349,6 @@ _IF_NOT_RECOMPUTED = NoEffect(
     "beside a partition where nobody recomputes gradients",
     lambda s: _never_recomputes(s) and privacy_needs_recomputing(s.learning),
 )
-_UNLESS_DIRICHLET = NoEffect("unless it is the alpha of a dirichlet partition", lambda s: not _takes_alpha(s))
-_BESIDE_PARTITION = NoEffect("beside learning.partition", lambda s: s.learning.partition)
 
 
 class Privacy(Section):
@@ -363,13 +356,6 @@ class Privacy(Section):
 
     data: Annotated[Literal["public", "private"], _IF_NOT_RECOMPUTED] = Field(
         default="public", description="Whether all peers hold all samples."
-    )
-    partition: Annotated[Literal["iid", "dirichlet"], LIVE, _BESIDE_PARTITION] = Field(
-        default="iid",
-        description="Older spelling of learning.partition; iid splits private data only, dirichlet all data.",
-    )
-    alpha: Annotated[Positive, LIVE, _UNLESS_DIRICHLET] = Field(
-        default=0.5, description="Concentration of the Dirichlet partition: small is uneven, no unit."
     )
     dp: DifferentialPrivacy | None = Field(
         default=None, description="Differential privacy, for private data without verification; null: none."
@@ -474,18 +460,6 @@ class Learning(Section):
         default=None,
         description="Operations of one sample's gradient in a cost profile; null: as the parameters grow.",
     )
-
-    _older_key = model_validator(mode="before")(staticmethod(with_partition_moved))
-
-    @property
-    def chosen_partition(self) -> PartitionConfig | None:
-        """The partition that `partition` or the older keys of `privacy` ask for; None if neither does."""
-        chosen, privacy = self.partition, self.privacy
-        if chosen is None and privacy.partition == "dirichlet":
-            chosen = PartitionConfig(name="dirichlet")
-        if chosen is None or chosen.name != "dirichlet" or privacy.alpha == Privacy().alpha:
-            return chosen
-        return chosen.model_copy(update={"params": {"alpha": privacy.alpha} | chosen.params})
 
     @model_validator(mode="after")
     def _check(self) -> Learning:

@@ -9,14 +9,8 @@ from typing import Any
 from adversaries import ADVERSARIES, ALWAYS
 from simdfl.aggregation.tolerance import parameters_in_effect, stages
 from simdfl.inputs.named_files import as_published
-from simdfl.learning.augmentation import AUGMENTATIONS
-from simdfl.learning.models import MODELS
-from simdfl.learning.optimisation.compression import COMPRESSIONS
-from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
-from simdfl.learning.optimisation.optimisers import OPTIMISERS
-from simdfl.learning.optimisation.schedules import SCHEDULES
-from simdfl.learning.partitioning.partitioners import PARTITIONS
-from simdfl.plugins.registry import defaults_of, find
+from simdfl.learning.default_parameters import add_default_parameters
+from simdfl.plugins.registry import defaults_of, find, is_own
 from simdfl.plugins.spelling import match
 from simdfl.scenario.contract_terms import deadlines, threshold_percent
 from simdfl.scenario.inert_keys import CONDITIONS
@@ -71,21 +65,16 @@ def _complete_learning(learning: dict[str, Any], world: World) -> None:
     learning["compression"]["error_feedback"] = world.training.packing.feedback
     if (noise := world.training.noise) is not None:
         learning["privacy"]["dp"]["noise_multiplier"] = noise.gaussian.multiplier
-    _add_defaults(outer, OPTIMISERS)
-    _add_defaults(outer["schedule"], SCHEDULES)
-    _add_defaults(learning["compression"], COMPRESSIONS)
-    if learning["model"]["name"] in MODELS:  # the run fills in some arguments of a user's module
-        _add_defaults(learning["model"], MODELS)
-    if learning["augmentation"] and learning["augmentation"]["name"] in AUGMENTATIONS:
-        _add_defaults(learning["augmentation"], AUGMENTATIONS)
-    if learning["partition"] and learning["partition"]["name"] in PARTITIONS:
-        _add_defaults(learning["partition"], PARTITIONS)
+    own = [outer, outer["schedule"], learning["compression"]]
     if rounds := world.scenario.learning.local_steps:
         local = learning["local_steps"]["optimiser"]
         schedule = rounds.optimiser.schedule.completed(local["learning_rate"], world.scenario.protocol.steps)
         local["schedule"]["params"] = schedule["params"]
-        _add_defaults(local, LOCAL_OPTIMISERS)
-        _add_defaults(local["schedule"], SCHEDULES)
+        own += [local, local["schedule"]]
+    add_default_parameters(learning)
+    for section in own:
+        if is_own(section["name"]):
+            _add_defaults(section, {})
 
 
 def _add_defaults(section: dict[str, Any], known: Mapping[str, Any]) -> None:

@@ -45,7 +45,7 @@ def with_users_at_their_peers(scenario: Scenario, dataset: Dataset, names: Seque
     The order becomes a parameter of the partition, so that the manifest tells an auditor, who has no graph.
     """
     users, learning = _users(scenario, dataset), scenario.learning
-    chosen = learning.chosen_partition or PartitionConfig(name="users")
+    chosen = learning.partition or PartitionConfig(name="users")
     if not users or "order" in chosen.params or _are_numbers(users, 0) or _are_numbers(names, 0):
         return scenario
     numbers = {user: number for number, user in enumerate(users)}
@@ -71,7 +71,7 @@ def _are_numbers(names: Sequence[str], *firsts: int) -> bool:
 
 def _users(scenario: Scenario, dataset: Dataset) -> list[str]:
     """Return the names of the users by peer, if every peer has the records of one."""
-    chosen, names = scenario.learning.chosen_partition, dataset.user_names
+    chosen, names = scenario.learning.partition, dataset.user_names
     if len(names) != scenario.peers.count or (chosen is not None and chosen.name not in ("users", "column")):
         return []
     if chosen is not None and chosen.among == "honest" and scenario.byzantine_count:

@@ -25,7 +25,7 @@ from simdfl.scenario.contract_terms import assumed_byzantine, name_manifest, thr
 from simdfl.simulation.assembly.chains import (
     given_profile,
 )
-from simdfl.simulation.setups.verified.manifest import first_balances
+from simdfl.simulation.setups.verified.manifest import bound_of_contracts, first_balances
 from simdfl.simulation.world import Chains, World
 
 FUND_GAS_LIMIT = 200_000
@@ -190,16 +190,10 @@ def check_proofs(scenario: Scenario, profile: ChainProfile, proof_gas: int) -> N
         )
 
 
-def _bound_of_contracts(scenario: Scenario) -> int:
-    """Return the contracts' bound b, which does not count the peers that join late."""
-    late = sum(group.count for group in scenario.membership if group.join_step is not None)
-    return assumed_byzantine(scenario, scenario.peers.count - late)
-
-
 def sharing_threshold(scenario: Scenario, gone: int = 0) -> int:
     """Return how many shares recover a secret when so many peers are gone."""
     n = scenario.peers.count
-    return threshold_for(n - gone, threshold_percent(scenario, n), _bound_of_contracts(scenario))
+    return threshold_for(n - gone, threshold_percent(scenario, n), bound_of_contracts(scenario))
 
 
 def sharing_bytes(scenario: Scenario, gone: int = 0) -> int:
@@ -214,7 +208,7 @@ def sharing_bytes(scenario: Scenario, gone: int = 0) -> int:
 def secrets_a_sharing(scenario: Scenario, gone: int = 0) -> int:
     """Return how many outputs one sharing serves when so many peers are gone."""
     n = scenario.peers.count
-    return packing_for(n - gone, threshold_percent(scenario, n), _bound_of_contracts(scenario))
+    return packing_for(n - gone, threshold_percent(scenario, n), bound_of_contracts(scenario))
 
 
 def recovery_bytes(scenario: Scenario) -> int:

@@ -6,10 +6,12 @@ from typing import Any
 
 from contracts_model import Job
 from contracts_model.terms import Terms
+from simdfl import REVISION
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import RandomBeacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
+from simdfl.learning.default_parameters import add_default_parameters
 from simdfl.learning.engine.fingerprint import name_bits
 from simdfl.learning.engine.lanes import environment
 from simdfl.learning.modules.model import ModuleModel
@@ -18,10 +20,10 @@ from simdfl.learning.partitioning.peer_data import as_index_lists
 from simdfl.plugins.registry import is_own
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.contributions import Valuation
-from simdfl.releases.revisions import RULES
 from simdfl.scenario import Scenario
-from simdfl.scenario.contract_terms import make_terms, name_run
-from simdfl.scenario.manifest_settings import declare
+from simdfl.scenario.contract_terms import assumed_byzantine, deadlines, make_terms, name_run, threshold_percent
+from simdfl.scenario.manifest_settings import FORMAT, declare, deviations, name_draws
+from simdfl.scenario.sections.learning import PartitionConfig
 from simdfl.simulation.world import World
 from simdfl.units import ETHER
 
@@ -46,17 +48,18 @@ def arithmetic_class(training: Training, batch_size: int | str, name: str) -> di
 
 def make_manifest(scenario: Scenario, training: Training) -> dict[str, Any]:
     """Return everything that the job declares before it starts."""
-    section, model, configuration = scenario.learning, training.engine.model, _configuration(scenario, training)
+    section, model = scenario.learning, training.engine.model
+    stated, resolved = deviations(scenario), _resolved(scenario)
+    if listed := _listed_partition(scenario, training):
+        stated.setdefault("learning", {})["partition"] = listed
+        resolved["learning"]["partition"] = PartitionConfig(**listed).model_dump()
     has_own_function = any(is_own(part.name) for part in (section.loss, section.augmentation) if part)
     binds_code = section.bind_code or isinstance(model, ModuleModel) or has_own_function
-    hashes = {
-        "base": dict(model.base_hashes),
-        "code": code_hashes(configuration.get("learning", {})) if binds_code else {},
-    }
-    return {
-        "format": "simdfl.manifest.v2",
-        "version": RULES,
-        "configuration": configuration,
+    hashes = {"base": dict(model.base_hashes), "code": code_hashes(resolved["learning"]) if binds_code else {}}
+    manifest = {
+        "format": FORMAT,
+        "version": REVISION,
+        "configuration": resolved,
         "n_parameters": training.n_parameters,
         "dataset": training.engine.dataset.name,
         "dataset_root": training.engine.dataset.merkle_root().hex(),
@@ -65,16 +68,33 @@ def make_manifest(scenario: Scenario, training: Training) -> dict[str, Any]:
         "genesis": training.genesis.digest.hex(),
         "arithmetic": arithmetic_class(training, section.batch_size, scenario.protocol.arithmetic.name),
     }
+    return manifest | {"draws": name_draws(manifest | {"configuration": stated}).hex()}
 
 
-def _configuration(scenario: Scenario, training: Training) -> dict[str, Any]:
-    """Return the declared settings; a partition that an auditor cannot make is declared by its result.
+def _resolved(scenario: Scenario) -> dict[str, Any]:
+    """Return the declared settings with the default parameters, and with the values that a null stands for."""
+    settings = declare(scenario)
+    add_default_parameters(settings["learning"])
+    settings["learning"]["compression"]["error_feedback"] = scenario.learning.compression.feedback
+    settings["contracts"] |= deadlines(scenario) | {"assumed_byzantine": bound_of_contracts(scenario)}
+    settings["beacon"]["threshold_percent"] = threshold_percent(scenario, scenario.peers.count)
+    return settings
+
+
+def bound_of_contracts(scenario: Scenario) -> int:
+    """Return the contracts' bound b, which does not count the peers that join late."""
+    late = sum(group.count for group in scenario.membership if group.join_step is not None)
+    return assumed_byzantine(scenario, scenario.peers.count - late)
+
+
+def _listed_partition(scenario: Scenario, training: Training) -> dict[str, Any] | None:
+    """Return a partition that an auditor cannot make, as its result; None for any other.
 
     That is one by the user's function, or one among the honest peers, as a job does not say who these are.
     """
-    declared, chosen, partition = declare(scenario), scenario.learning.partition, training.partition
+    chosen, partition = scenario.learning.partition, training.partition
     if chosen is None or not partition:
-        return declared
+        return None
     can_list = training.shards is None and sum(map(len, partition)) <= MOST_INDICES
     is_among_honest = chosen.among == "honest" and scenario.byzantine_count > 0
     if is_among_honest and (not can_list or chosen.name in ("users", "column")):
@@ -83,8 +103,8 @@ def _configuration(scenario: Scenario, training: Training) -> dict[str, Any]:
             f"for private data, users, a column or over {MOST_INDICES:,} samples; use all, or another protocol"
         )
     if can_list and (is_among_honest or is_own(chosen.name)):
-        declared.setdefault("learning", {})["partition"] = as_index_lists(training.engine.dataset, partition)
-    return declared
+        return as_index_lists(training.engine.dataset, partition)
+    return None
 
 
 def make_valuation(scenario: Scenario) -> Valuation | None:
@@ -104,7 +124,7 @@ def deploy(
     late: tuple[int, ...],
 ) -> Job:
     """Deploy the job's contracts with funded accounts."""
-    run = name_run(world.manifest, scenario.chain.profile, owner.address, addresses, late)
+    run = name_run(bytes.fromhex(world.manifest["draws"]), scenario, owner.address, addresses, late)
     terms = make_terms(scenario, run, owner.address, addresses, late)
     return Job(terms, ChainHost(scheme), first_balances(terms, scenario.protocol.anchoring.policy == "epoch"))
 

@@ -1,0 +1,46 @@
+"""The manifests of earlier releases, in today's format."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+from typing import Any
+
+from simdfl.formats.defaults import complete_keys, complete_parameters, frozen
+from simdfl.formats.old_keys import move_partition
+from simdfl.formats.revisions import FIRST_COMMIT
+from simdfl.scenario.manifest_settings import FORMAT, name_draws
+
+SPARSE = "simdfl.manifest.v2"
+"""The format whose ``configuration`` has only what differs from the defaults, and which has no ``draws``."""
+WITHDRAWN = {
+    "simdfl.manifest.v1": "this run is of the first format, whose audit was unsound and has been withdrawn; load "
+    f"and report open it, and only commit {FIRST_COMMIT} of simdfl audits and replays it",
+    "simdfl.certificate.v1": "it is for an audit that was unsound and has been withdrawn, so it shows nothing; "
+    f"only commit {FIRST_COMMIT} of simdfl compares it with its folder",
+}
+"""Why a file of these formats is not audited."""
+
+
+def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
+    """Return a manifest in today's format. The chain signs the stored one, which stays as it is.
+
+    Raises
+    ------
+    ValueError
+        If its configuration has a form that no release has written.
+    """
+    if manifest["format"] != SPARSE:
+        return manifest
+    settings = deepcopy(manifest["configuration"])
+    try:
+        draws = name_draws(manifest)
+        move_partition(settings)
+        complete_keys(settings, "job")
+        complete_parameters(settings["learning"])
+        contracts, compression = settings["contracts"], settings["learning"]["compression"]
+        contracts |= {key: seconds for key, seconds in frozen()["deadlines_s"].items() if contracts[key] is None}
+        if compression["error_feedback"] is None:
+            compression["error_feedback"] = frozen()["error_feedback"].get(compression["name"], 0.0)
+    except (AttributeError, LookupError, TypeError) as error:
+        raise ValueError("its configuration has an impossible form") from error
+    return manifest | {"format": FORMAT, "configuration": settings, "draws": draws.hex()}

@@ -1,0 +1,53 @@
+"""The explicit arguments with which today's code rebuilds a stored run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from simdfl.formats.defaults import Settings, complete_parameters, recorded_parameters
+from simdfl.formats.revisions import EXACT_ROLLBACKS, FIRST, PROGRESS, RESOLVED, REVISIONS, is_before
+
+
+@dataclass(frozen=True)
+class Rules:
+    """One revision of the rules. Its arguments for learning import JAX only when they are asked for."""
+
+    revision: str
+
+    @classmethod
+    def named(cls, revision: Any) -> Rules | None:
+        """Return the rules that a manifest or a provenance names, the first if it names none; None if unknown."""
+        revision = FIRST if revision is None else revision
+        return cls(revision) if revision in REVISIONS else None
+
+    @property
+    def of_terms(self) -> dict[str, bool]:
+        """The keywords of :func:`~simdfl.scenario.contract_terms.make_terms`."""
+        return {
+            "tallies_disputes": not is_before(self.revision, EXACT_ROLLBACKS),
+            "has_patience": not is_before(self.revision, PROGRESS),
+        }
+
+    @property
+    def of_task(self) -> dict[str, Any]:
+        """The keywords of :func:`~simdfl.learning.task.load_task`."""
+        from simdfl.formats.earlier_data import data_reader
+        from simdfl.formats.earlier_models import model_maker
+
+        return {"read": data_reader(self.revision), "make": model_maker(self.revision)}
+
+    @property
+    def of_optimisers(self) -> dict[str, Any]:
+        """The keywords of ``make_optimiser`` and ``make_local_steps``."""
+        from simdfl.formats.earlier_models import optimiser_arguments
+
+        return optimiser_arguments(self.revision)
+
+    def add_parameters(self, learning: Settings, in_effect: Mapping[str, Any]) -> None:
+        """Add to the section ``learning`` of a ``scenario.yaml`` the default parameters that its run took."""
+        if is_before(self.revision, RESOLVED):
+            complete_parameters(learning)
+        else:
+            recorded_parameters(learning, in_effect)

@@ -3,8 +3,8 @@ name: attack_table
 description: >-
   The table of the BTARD paper's kind on digits: 16 peers, 7 of them send their gradients times -1000 from step 20 on.
   The verified protocol at two clipping radii, a trusted server with CenteredClip or the geometric median, and the
-  plain mean. simdfl figures defences runs it with and without the attack and draws the accuracy.
-  attack_table_cifar10.yaml is the same for photographs.
+  plain mean. To draw the accuracy with and without the attack, run in a clone:
+  python -m benchmarks.figures defences. attack_table_cifar10.yaml is the same for photographs.
 
 # One validator a step, so that the attack lasts a while.
 protocol:

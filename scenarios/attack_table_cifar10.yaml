@@ -3,8 +3,8 @@ name: attack_table_cifar10
 description: >-
   The table of attack_table.yaml for ResNet-18 with group norm on CIFAR-10: 16 peers, 7 of them send their gradients times
   -1000 from step 200 on. The data (162 MB) are downloaded into the data folder once. A gradient of 64
-  photographs is 215 GFLOP: an accelerator is what to run this on. simdfl figures defences_cifar10 runs it with
-  and without the attack and draws the accuracy.
+  photographs is 215 GFLOP: an accelerator is what to run this on. To draw the accuracy with and without the
+  attack, run in a clone: python -m benchmarks.figures defences_cifar10.
 
 # One validator a step, so that the attack lasts a while.
 protocol:

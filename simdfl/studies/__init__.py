@@ -1,5 +1,4 @@
-"""Studies over many runs: every attack against every protocol, and the figures of the security argument.
+"""Studies over many runs: every attack against every protocol, and what a cheating peer can gain.
 
-It may import ``chain``, ``execution``, ``kernel``, ``learning``, ``live``, ``network``, ``protocols``,
-``results``, ``scenario``, ``simulation`` and the bottom layer.
+It may import ``execution``, ``protocols``, ``results``, ``scenario``, ``simulation`` and the bottom layer.
 """

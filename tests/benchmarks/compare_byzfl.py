@@ -21,10 +21,10 @@ from byzfl_parts import LEARNING, load_byzfl, replace_model
 from matplotlib.figure import Figure
 
 import simdfl
+from benchmarks.figures.style import paper_style, png_bytes
 from simdfl.inputs.named_files import data_folder
 from simdfl.learning.loaders.images import load_fashion_mnist
 from simdfl.results.storage.spreadsheets import csv_bytes
-from simdfl.studies.figures.style import paper_style, png_bytes
 
 SWEEP = Path(__file__).parents[2] / "scenarios/sweeps/robust_aggregation.yaml"
 BASE = yaml.safe_load(SWEEP.read_text())["base"]

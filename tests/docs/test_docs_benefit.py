@@ -8,10 +8,10 @@ import pandas as pd
 import pytest
 
 import simdfl
+from benchmarks.figures import open_training
+from benchmarks.figures.benefit_of_verification import ATTACK, DEFENCE, NAME, STEADY, tables
+from benchmarks.figures.style import fill
 from simdfl.scenario.sweeps.points import Plan, load_plan
-from simdfl.studies.figures import open_training
-from simdfl.studies.figures.benefit_of_verification import ATTACK, DEFENCE, NAME, STEADY, tables
-from simdfl.studies.figures.style import fill
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEPT = pd.read_csv(DOCS / "figures" / f"{NAME}.csv")
@@ -24,13 +24,13 @@ def plan() -> Plan:
 
 
 def test_the_page_says_what_the_table_says() -> None:
-    """Run ``simdfl figures benefit_of_verification`` if this fails."""
+    """Run ``python -m benchmarks.figures benefit_of_verification`` if this fails."""
     page = (DOCS / "results" / "benefit.md").read_text(encoding="utf-8")
     assert fill(page, tables(KEPT)) == page
 
 
 def test_the_page_has_the_kept_seeds_of_open_training() -> None:
-    """Run ``simdfl figures open_training`` if this fails."""
+    """Run ``python -m benchmarks.figures open_training`` if this fails."""
     kept = pd.read_csv(DOCS / "figures" / "open_training.csv")
     page = (DOCS / "results" / "benefit.md").read_text(encoding="utf-8")
     assert fill(page, open_training.tables(kept)) == page

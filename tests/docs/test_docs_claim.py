@@ -7,9 +7,9 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
+from benchmarks.figures import claim
+from benchmarks.figures.style import fill
 from simdfl.scenario import load
-from simdfl.studies.figures import claim
-from simdfl.studies.figures.style import fill
 
 DOCS = Path(__file__).parents[2] / "docs"
 
@@ -20,7 +20,7 @@ def kept() -> pd.DataFrame:
 
 
 def test_the_page_says_what_the_table_says(kept: pd.DataFrame) -> None:
-    """Run ``simdfl figures claim`` if this fails: it writes the table and all numbers of the page."""
+    """Run ``python -m benchmarks.figures claim`` if this fails: it writes the page's table and numbers."""
     page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
     assert fill(page, claim.tables(kept)) == page
 

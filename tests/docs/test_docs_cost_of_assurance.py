@@ -7,12 +7,12 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
+from benchmarks.figures import NAMES
+from benchmarks.figures import cost_of_assurance as figure
+from benchmarks.figures.claim import plan
+from benchmarks.figures.style import fill
 from simdfl.rng import Rng
 from simdfl.simulation import build
-from simdfl.studies.figures import NAMES
-from simdfl.studies.figures import cost_of_assurance as figure
-from simdfl.studies.figures.claim import plan
-from simdfl.studies.figures.style import fill
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEPT = pd.read_csv(DOCS / "figures" / "cost_of_assurance.csv")
@@ -24,14 +24,14 @@ JOBS = {"mostly computes": (60, 100), "open_training": (10, 100), "mostly sends"
 
 
 def test_the_page_says_what_the_table_says():
-    """Run ``simdfl figures cost_of_assurance`` if this fails."""
+    """Run ``python -m benchmarks.figures cost_of_assurance`` if this fails."""
     page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
     assert fill(page, figure.tables(KEPT)) == page
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_every_figure_with_tables_names_the_page_that_has_them(name):
-    module = import_module(f"simdfl.studies.figures.{name}")
+    module = import_module(f"benchmarks.figures.{name}")
     assert not hasattr(module, "tables") or (DOCS / f"{module.PAGE}.md").is_file()
 
 

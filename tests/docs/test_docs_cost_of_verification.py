@@ -6,10 +6,10 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
+from benchmarks.figures import cost_of_verification as figure
+from benchmarks.figures.claim import plan
 from simdfl.rng import Rng
 from simdfl.simulation import build
-from simdfl.studies.figures import cost_of_verification as figure
-from simdfl.studies.figures.claim import plan
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEPT = pd.read_csv(DOCS / "figures" / "cost_of_verification.csv")
@@ -19,7 +19,7 @@ MEGABYTES = {"whole": 100, "top-k": 25 / 64 * (8 * (6 + 4) / 8 + 4)}
 
 
 def test_the_page_says_what_the_table_says():
-    """Run ``simdfl figures cost_of_verification`` if this fails."""
+    """Run ``python -m benchmarks.figures cost_of_verification`` if this fails."""
     linked = (DOCS / "figures" / "cost_of_verification_costs.txt").read_text(encoding="utf-8")
     assert figure.tables(KEPT) == {"costs": linked.removesuffix("\n")}
     assert (KEPT["accuracy"] - KEPT["twin_accuracy"]).abs().max() < 0.014

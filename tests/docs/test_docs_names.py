@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.figures import NAMES
+from benchmarks.figures.__main__ import make_parser as figures_parser
 from docs import navigation
 from simdfl.cli import make_parser
 from simdfl.names import keys
@@ -33,7 +35,7 @@ def headings(page: Path) -> set[str]:
 
 
 def test_paths_exist() -> None:
-    paths = named(rf"[` ]((?:tests|scenarios|{'|'.join(PACKAGES)})/[\w/.]*\w)")
+    paths = named(rf"[` ]((?:tests|scenarios|benchmarks|{'|'.join(PACKAGES)})/[\w/.]*\w)")
     assert len(paths) > 20
     assert [(page, path) for page, path in sorted(paths) if not (ROOT / path).exists()] == []
 
@@ -61,6 +63,13 @@ def test_the_commands_in_code_blocks_parse() -> None:
     assert len(lines) > 30
     parser = make_parser()
     assert [line for line in lines if parser.parse_known_args(shlex.split(line, comments=True))[1]] == []
+
+
+def test_the_commands_of_figures_parse() -> None:
+    lines = sorted(line for _, line in named(r"python -m benchmarks\.figures ([a-z][^`#.\n]*)"))
+    assert len(lines) > 10
+    parser = figures_parser()
+    assert {parser.parse_args(line.split()).name for line in lines} <= set(NAMES)
 
 
 def test_links_lead_to_headings() -> None:

@@ -6,17 +6,17 @@ from pathlib import Path
 
 import pandas as pd
 
+from benchmarks.figures import network_conditions
+from benchmarks.figures.style import fill
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.sweeps.sweep_file import load_sweep
-from simdfl.studies.figures import network_conditions
-from simdfl.studies.figures.style import fill
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEPT = DOCS / "figures" / "network_conditions.csv"
 
 
 def test_the_page_says_what_the_table_says() -> None:
-    """Run ``simdfl figures network_conditions`` if this fails."""
+    """Run ``python -m benchmarks.figures network_conditions`` if this fails."""
     page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
     linked = (DOCS / "figures" / "network_conditions_breaks.txt").read_text(encoding="utf-8")
     tables = network_conditions.tables(pd.read_csv(KEPT))

@@ -5,16 +5,16 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
+from benchmarks.figures import pace
+from benchmarks.figures.style import fill
 from simdfl.execution.sweep import run_one
-from simdfl.studies.figures import pace
-from simdfl.studies.figures.style import fill
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEPT = pd.read_csv(DOCS / "figures" / "pace.csv")
 
 
 def test_the_page_says_what_the_table_says():
-    """Run ``simdfl figures pace --seed 4101`` if this fails."""
+    """Run ``python -m benchmarks.figures pace --seed 4101`` if this fails."""
     page = (DOCS / "protocol" / "pace.md").read_text(encoding="utf-8")
     assert fill(page, pace.tables(KEPT)) == page
     assert list(KEPT["case"].unique()) == list(pace.CASES)

@@ -5,10 +5,10 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
+from benchmarks.figures import privacy
+from benchmarks.figures.claim import plan
+from benchmarks.figures.style import fill
 from simdfl.simulation import build
-from simdfl.studies.figures import privacy
-from simdfl.studies.figures.claim import plan
-from simdfl.studies.figures.style import fill
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEPT = pd.read_csv(DOCS / "figures" / "privacy.csv")
@@ -28,7 +28,7 @@ ON_ARRAYS = {
 
 
 def test_the_page_says_what_the_table_says():
-    """Run ``simdfl figures privacy`` if this fails."""
+    """Run ``python -m benchmarks.figures privacy`` if this fails."""
     page = (DOCS / "simulator" / "privacy.md").read_text(encoding="utf-8")
     assert fill(page, privacy.tables(KEPT)) == page
 

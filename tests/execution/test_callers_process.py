@@ -86,7 +86,7 @@ def test_a_scenario_never_gets_the_shipped_object_in_place_of_the_users_namesake
 
 @pytest.mark.extended
 def test_the_figures_find_their_scenarios_from_any_folder():
-    from simdfl.studies.figures import defences, defences_cifar10
+    from benchmarks.figures import defences, defences_cifar10
 
     assert defences.SCENARIO.is_file()
     assert defences_cifar10.SCENARIO.is_file()

@@ -12,10 +12,10 @@ from typing import Any
 import numpy as np
 import pytest
 
+from benchmarks.lesson_ranges import SEEDS
 from contracts_model.incentives import detection_probability, step_value
 from simdfl.lab.exercises import BEFORE, Solution
 from simdfl.lab.lessons import LESSONS, find_exercise
-from simdfl.lab.ranges import SEEDS
 from simdfl.lab.settings import Settings
 from simdfl.lab.workers import tell_run
 from simdfl.simulation import RunResult, build

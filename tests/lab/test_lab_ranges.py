@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.lesson_ranges import CLAIMS, SEEDS
 from simdfl.lab import words
 from simdfl.lab.lessons import LESSONS
-from simdfl.lab.ranges import CLAIMS, SEEDS
 from simdfl.lab.settings import Settings
 from simdfl.simulation import RunResult, build
 

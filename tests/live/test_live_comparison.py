@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from benchmarks import live_comparison
+from benchmarks.live_comparison import CASES, Figures, predict, scenario_of
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.live.scope import check_scenario
-from simdfl.studies import live_comparison
-from simdfl.studies.live_comparison import CASES, Figures, predict, scenario_of
 
 
 @pytest.mark.slow

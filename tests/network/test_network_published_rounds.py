@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simdfl.studies.published_rounds import PublishedRound, read_rounds, simulate_exchange
+from benchmarks.published_rounds import PublishedRound, read_rounds, simulate_exchange
 
 BYTES = {"float16": 2.0, "int8": 1.0, "top_k": 64 * (12 + 2) / 8 / 4096}
 """What a parameter takes, without scales."""

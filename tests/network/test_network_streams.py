@@ -11,9 +11,9 @@ from test_network_fidelities import conditions, note
 from test_network_flows import far
 from test_network_tcp import FREE, delays
 
+from benchmarks.measured_flows import PAYLOAD_SHARE, read_flows
 from simdfl.network.schedule import Schedule, Spell
 from simdfl.rng import Rng
-from simdfl.studies.measured_flows import PAYLOAD_SHARE, read_flows
 from tests.support.engines import both_engines
 
 

@@ -7,10 +7,10 @@ import numpy as np
 import pytest
 from test_network_conditions import Line
 
+from benchmarks.measured_flows import read_exchanges, read_flows, simulate_rounds
+from benchmarks.measured_steps import read_cells, simulate
 from simdfl.network.tcp import PACKET_BYTES
 from simdfl.rng import Rng
-from simdfl.studies.measured_flows import read_exchanges, read_flows, simulate_rounds
-from simdfl.studies.measured_steps import read_cells, simulate
 from tests.support.engines import both_engines
 
 FREE = {"up_bps": np.full(2, np.inf), "down_bps": np.full(2, np.inf), "socket_buffer_bytes": 2**31}

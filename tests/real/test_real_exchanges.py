@@ -1,6 +1,6 @@
 """Long flows and exchanges of large messages over real TCP, each predicted before it is measured: seven minutes.
 
-Each test prints its row of topologies/data/measured_tcp_exchanges.csv.
+Each test prints its row of benchmarks/data/measured_tcp_exchanges.csv.
 """
 
 import subprocess
@@ -13,7 +13,7 @@ from statistics import median
 import pytest
 from real_lines import CORE, LONGEST_S, address_of, name_of, real_time, remove, run_hosts, shell, why_not
 
-from simdfl.studies.measured_flows import COMPUTE_S, ROUNDS, Exchange, simulate_rounds
+from benchmarks.measured_flows import COMPUTE_S, ROUNDS, Exchange, simulate_rounds
 
 LACK = why_not({"ip": "iproute2", "cc": "gcc"})
 pytestmark = [pytest.mark.real, pytest.mark.skipif(bool(LACK), reason=LACK)]

@@ -22,7 +22,7 @@ from real_lines import (
     why_not,
 )
 
-from simdfl.studies.measured_steps import Cell, simulate
+from benchmarks.measured_steps import Cell, simulate
 
 pytestmark = [pytest.mark.real, pytest.mark.skipif(bool(why_not()), reason=why_not())]
 LINES = {

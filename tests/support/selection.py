@@ -21,7 +21,10 @@ DEPEND_ON_INTERPRETER = tuple(
 )
 """Their subjects use processes, imports, pickling, argparse, asyncio, or other libraries on each Python."""
 IMPORT = re.compile(rb"^ *(?:from|import) [^(\n]*(?:\([^)]*)?", re.MULTILINE)
-SOURCES = ("simdfl", "adversaries", "topologies", "contracts_model", "scenarios", "spec", "tests", "docs")
+SOURCES = (
+    *("simdfl", "adversaries", "topologies", "contracts_model", "scenarios"),
+    *("benchmarks", "spec", "tests", "docs"),
+)
 
 
 def pytest_addoption(parser):

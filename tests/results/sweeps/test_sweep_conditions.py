@@ -11,13 +11,14 @@ from dataclasses import replace
 import pytest
 
 import simdfl
+from benchmarks.figures.breaks import break_rows
 from simdfl.errors import UserError
 from simdfl.execution import jobs, sweep
 from simdfl.execution.result_cache import ResultCache
 from simdfl.results.metrics.columns import FIGURES
 from simdfl.results.report.sweep_pictures import sweep_pictures
 from simdfl.results.study import Study
-from simdfl.results.sweeps.conditions import break_rows, condition_cells, how_broken, loses_honest
+from simdfl.results.sweeps.conditions import condition_cells, how_broken, loses_honest
 from simdfl.results.sweeps.sweep_tables import collect_sweep
 from simdfl.results.text.sweep_findings import answers
 from simdfl.results.text.sweep_sheets import report_sheets

@@ -5,7 +5,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from simdfl.studies.figures import equal_loss
+from benchmarks.figures import equal_loss
 
 
 def curves(speeds):

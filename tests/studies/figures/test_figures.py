@@ -10,9 +10,7 @@ import pandas as pd
 import pytest
 from matplotlib.figure import Figure
 
-from simdfl.cli import main
-from simdfl.scenario import load
-from simdfl.studies.figures import (
+from benchmarks.figures import (
     NAMES,
     ban_times,
     beacon_bias,
@@ -21,7 +19,9 @@ from simdfl.studies.figures import (
     sparse_rounds,
     sum_check,
 )
-from simdfl.studies.figures.style import paper_style, png_bytes, write_figure
+from benchmarks.figures.__main__ import main
+from benchmarks.figures.style import paper_style, png_bytes, write_figure
+from simdfl.scenario import load
 from simdfl.testing import assert_rate
 
 
@@ -63,7 +63,7 @@ def test_a_draw_counts_while_the_whole_coalition_is_seated() -> None:
 
 
 def test_the_door_writes_a_picture_and_a_table(tmp_path: Path, capsys) -> None:
-    assert main(["figures", "ban_times", "--trials", "20", "--out", str(tmp_path)]) == 0
+    assert main(["ban_times", "--trials", "20", "--out", str(tmp_path)]) == 0
     assert (tmp_path / "ban_times.png").read_bytes().startswith(b"\x89PNG")
     assert pd.read_csv(tmp_path / "ban_times.csv")["jobs"].sum() == 40
     assert "trials 20" in capsys.readouterr().out
@@ -113,9 +113,7 @@ def test_every_figure_is_drawn_from_the_table_that_is_kept(name: str) -> None:
     kept = Path(__file__).parents[3] / "docs" / "figures" / f"{name}.csv"
     with paper_style():
         picture = png_bytes(
-            importlib.import_module(f"simdfl.studies.figures.{name}").draw(
-                pd.read_csv(kept, keep_default_na=True)
-            )
+            importlib.import_module(f"benchmarks.figures.{name}").draw(pd.read_csv(kept, keep_default_na=True))
         )
     assert len(picture) > 5_000
 
@@ -132,5 +130,5 @@ def test_an_attack_table_has_every_defence(figure) -> None:
     ("arguments", "says"), [(["ban_time"], "ban_times"), (["ban_times", "--trials", "0"], "at least 1")]
 )
 def test_mistakes_are_one_sentence(arguments: list[str], says: str, capsys) -> None:
-    assert main(["figures", *arguments]) == 2
+    assert main(arguments) == 2
     assert says in capsys.readouterr().err

@@ -6,8 +6,8 @@ import networkx as nx
 import numpy as np
 import pytest
 
+from benchmarks.figures.simblock_links import EXTRA_S, PROCESSING_S, arrivals
 from simdfl.rng import Rng
-from simdfl.studies.figures.simblock_links import EXTRA_S, PROCESSING_S, arrivals
 
 ROUND_TRIP_MS = np.array([[100.0]])
 SIZE = 1_000_000

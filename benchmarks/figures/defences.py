@@ -1,7 +1,7 @@
 """Accuracy over the steps under attack, by defence: ``scenarios/attack_table.yaml`` and its baselines.
 
 The dataset and the model are whatever the scenario names; nothing here depends on them. The same table for
-photographs is :mod:`simdfl.studies.figures.defences_cifar10`.
+photographs is :mod:`benchmarks.figures.defences_cifar10`.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ import pandas as pd
 from matplotlib.figure import Figure
 from rich.console import Console
 
+from benchmarks.figures.style import DASHES, SHADES
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
 from simdfl.scenario import Scenario, load
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.schema import scenario_digest
 from simdfl.simulation.build import build
-from simdfl.studies.figures.style import DASHES, SHADES
 
 SCENARIO = SHIPPED / "attack_table.yaml"
 TRIALS = 1

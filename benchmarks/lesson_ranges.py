@@ -1,6 +1,6 @@
 """What lessons say of their runs, measured with 30 seeds: pages quote these figures, and tests hold them.
 
-``python -m simdfl.lab.ranges`` measures again and shows which sentences are no longer true.
+``python -m benchmarks.lesson_ranges`` measures again and shows which sentences are no longer true.
 """
 
 from __future__ import annotations

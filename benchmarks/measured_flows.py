@@ -1,6 +1,6 @@
 """Long transfers that were measured over real TCP, and the same transfers simulated.
 
-``topologies/data/measured_tcp_flows.csv`` has the goodput of single endless flows. ``measured_tcp_exchanges.csv``
+``benchmarks/data/measured_tcp_flows.csv`` has the goodput of single endless flows. ``measured_tcp_exchanges.csv``
 has rounds of large messages, which ``tests/real`` measures; no constant is fitted to these.
 """
 
@@ -14,6 +14,7 @@ from statistics import median
 import networkx as nx
 from pydantic import TypeAdapter
 
+from benchmarks.measurements import read_table
 from simdfl.kernel import Environment, Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
@@ -21,7 +22,6 @@ from simdfl.network.tcp import PACKET_BYTES
 from simdfl.rng import Rng
 from simdfl.scenario.sections import Network as NetworkSection
 from simdfl.simulation.assembly.link_conditions import draw_conditions
-from topologies.regions import read_table
 
 PAYLOAD_SHARE = PACKET_BYTES / 1500
 """The emulated links count IP and TCP headers."""

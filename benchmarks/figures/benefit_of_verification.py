@@ -10,12 +10,12 @@ from pathlib import Path
 import pandas as pd
 from matplotlib.figure import Figure
 
+from benchmarks.figures.claim import markdown
+from benchmarks.figures.network_conditions import swept
 from simdfl.errors import UserError
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.study import Study
 from simdfl.results.text.sweep_sheets import reasons
-from simdfl.studies.figures.claim import markdown
-from simdfl.studies.figures.network_conditions import swept
 
 NAME = "benefit_of_verification"
 PAGE = "results/benefit"

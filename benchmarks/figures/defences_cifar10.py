@@ -1,4 +1,4 @@
-"""The table of :mod:`~simdfl.studies.figures.defences` for ResNet-18 on CIFAR-10 (``attack_table_cifar10.yaml``).
+"""The table of :mod:`~benchmarks.figures.defences` for ResNet-18 on CIFAR-10 (``attack_table_cifar10.yaml``).
 
 The data are downloaded into the data folder or lie there already. Ten runs of 16 peers and 2,000 steps are weeks
 of one CPU core: an accelerator is what to compute it on.
@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pandas as pd
 
+from benchmarks.figures import defences
+from benchmarks.figures.defences import TRIALS, draw
 from simdfl.scenario.load import SHIPPED
-from simdfl.studies.figures import defences
-from simdfl.studies.figures.defences import TRIALS, draw
 
 __all__ = ["SCENARIO", "TRIALS", "compute", "draw"]
 
@@ -20,5 +20,5 @@ SCENARIO = SHIPPED / "attack_table_cifar10.yaml"
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return the table of :func:`simdfl.studies.figures.defences.compute` for this scenario."""
+    """Return the table of :func:`benchmarks.figures.defences.compute` for this scenario."""
     return defences.compute(trials, seed, cache, SCENARIO)

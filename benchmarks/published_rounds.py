@@ -1,6 +1,6 @@
 """Rounds of local steps whose exchange somebody has timed over the internet, and the same rounds simulated.
 
-They stand in ``topologies/data/published_rounds.csv`` with their sources. Where a source gives a range of
+They stand in ``benchmarks/data/published_rounds.csv`` with their sources. Where a source gives a range of
 bandwidths, a round has one row for each end. A small model stands in for the published one; sizes and durations
 are those of the published one.
 
@@ -18,9 +18,9 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
+from benchmarks.measured_steps import FLOPS_PER_S, exchange_times
+from benchmarks.measurements import read_table
 from simdfl.plugins.protocols import known_traits
-from simdfl.studies.measured_steps import FLOPS_PER_S, exchange_times
-from topologies.regions import read_table
 
 ROUNDS = 3
 ROUND_TRIP_MS = 247.0

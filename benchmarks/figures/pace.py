@@ -12,14 +12,14 @@ import pandas as pd
 from matplotlib.figure import Figure
 from rich.console import Console
 
+from benchmarks.figures.claim import markdown
+from benchmarks.figures.style import MARKERS, SHADES
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
 from simdfl.execution.sweep import run_one
 from simdfl.scenario import Scenario, load
 from simdfl.scenario.schema import scenario_digest
-from simdfl.studies.figures.claim import markdown
-from simdfl.studies.figures.style import MARKERS, SHADES
 
 NAME, PAGE = "pace", "protocol/pace"
 TRIALS = 3

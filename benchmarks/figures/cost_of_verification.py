@@ -15,6 +15,7 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 from rich.console import Console
 
+from benchmarks.figures.claim import markdown, plan
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
@@ -27,7 +28,6 @@ from simdfl.scenario.sections import CompressionConfig
 from simdfl.scenario.sweeps.points import Plan, PlannedRun
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import build
-from simdfl.studies.figures.claim import markdown, plan
 
 NAME, PAGE = "cost_of_verification", "results/cost"
 TRIALS = 1

@@ -15,6 +15,7 @@ import pandas as pd
 from matplotlib.figure import Figure
 from rich.console import Console
 
+from benchmarks.figures.style import DASHES, SHADES
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
 from simdfl.results.metrics.overhead import Target, reached
@@ -22,7 +23,6 @@ from simdfl.scenario import Scenario, load
 from simdfl.scenario.schema import scenario_digest
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation.build import build
-from simdfl.studies.figures.style import DASHES, SHADES
 
 TRIALS = 5
 """Seeds; curves are means over them."""

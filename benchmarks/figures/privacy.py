@@ -12,11 +12,11 @@ import pandas as pd
 import seaborn as sns
 from matplotlib.figure import Figure
 
+from benchmarks.figures.network_conditions import swept
 from simdfl.errors import UserError
 from simdfl.results.sweeps.sweep_tables import points_frame
 from simdfl.results.text.privacy import TERMS, privacy_note
 from simdfl.results.text.sweep_sheets import reasons
-from simdfl.studies.figures.network_conditions import swept
 from simdfl.support.formatting import NONE, number
 
 NAME = "privacy"

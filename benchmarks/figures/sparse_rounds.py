@@ -19,12 +19,12 @@ import pandas as pd
 from matplotlib.figure import Figure
 from rich.console import Console
 
+from benchmarks.figures.style import DASHES, SHADES
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
 from simdfl.scenario import Scenario
 from simdfl.scenario.schema import scenario_digest
 from simdfl.simulation.build import build
-from simdfl.studies.figures.style import DASHES, SHADES
 
 TRIALS = 1
 """Seeds; the mean over them is drawn."""

@@ -1,6 +1,6 @@
 """Steps that were measured over real TCP, and the same steps simulated.
 
-The measured ones stand in ``topologies/data/measured_tcp_steps.csv``: processes in network namespaces exchanged
+The measured ones stand in ``benchmarks/data/measured_tcp_steps.csv``: processes in network namespaces exchanged
 as many bytes as the protocols do, over lines with a delay, a rate and sometimes losses; ``tests/real`` measures
 more. Seconds are those of a step without its computing.
 """
@@ -16,6 +16,7 @@ from typing import Any
 import networkx as nx
 from pydantic import TypeAdapter
 
+from benchmarks.measurements import read_table
 from simdfl.kernel import Environment
 from simdfl.network import Message, Network, Traffic
 from simdfl.plugins.protocols import known_traits
@@ -24,7 +25,6 @@ from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Network as NetworkSection
 from simdfl.simulation.assembly.link_conditions import draw_conditions
 from simdfl.simulation.build import build
-from topologies.regions import read_table
 
 FLOPS_PER_S = 25e12
 """Of the device ``gpu_h100``, on which a step's computing takes as long as the scenario says."""

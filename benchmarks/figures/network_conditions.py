@@ -11,13 +11,14 @@ import pandas as pd
 from matplotlib.figure import Figure
 from rich.console import Console
 
+from benchmarks.figures.breaks import break_rows
+from benchmarks.figures.claim import markdown, plan
 from simdfl.execution.sweep import run_sweep
 from simdfl.results.report.condition_pictures import draw_conditions
 from simdfl.results.report.drawing import report_style
 from simdfl.results.storage.tables import SweepTables
-from simdfl.results.sweeps.conditions import break_rows, broken_seeds, condition_cells
+from simdfl.results.sweeps.conditions import broken_seeds, condition_cells
 from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
-from simdfl.studies.figures.claim import markdown, plan
 
 NAME, PAGE = "network_conditions", "results/cost"
 TRIALS = 1

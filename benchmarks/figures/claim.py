@@ -16,6 +16,8 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from rich.console import Console
 
+from benchmarks.figures.style import MARKERS, SHADES
+from benchmarks.published_rounds import read_rounds
 from simdfl.chain.profiles import PROFILES
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
@@ -30,8 +32,6 @@ from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.sweeps.points import MAIN, Plan, make_plan
 from simdfl.scenario.sweeps.sweep_file import BASE, CONDITION, load_sweep
 from simdfl.simulation.setups.verified.chains import chain_profile
-from simdfl.studies.figures.style import MARKERS, SHADES
-from simdfl.studies.published_rounds import read_rounds
 from simdfl.support.formatting import format_duration
 from simdfl.units import ETHER, GWEI
 

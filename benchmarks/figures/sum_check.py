@@ -16,6 +16,7 @@ import pandas as pd
 from matplotlib.figure import Figure
 from scipy.special import erf
 
+from benchmarks.figures.style import DASHES, MARKERS, SHADES
 from simdfl.protocols.parts import (
     FIXED_ONE,
     ClipSettings,
@@ -27,7 +28,6 @@ from simdfl.protocols.parts import (
     to_fixed,
 )
 from simdfl.rng import Rng
-from simdfl.studies.figures.style import DASHES, MARKERS, SHADES
 
 TRIALS = 2000
 """Directions and projections drawn for each shift."""

@@ -1,10 +1,8 @@
-"""The figures, each from one command: ``simdfl figures beacon_bias``.
+"""The figures, each from one command: ``python -m benchmarks.figures beacon_bias``.
 
 Each module in :data:`NAMES` has ``compute(trials, seed, cache)``, which returns a table, and ``draw(table)``.
 `trials` counts repetitions in the figure's own unit, and is ``TRIALS`` by default. `seed` is the root of all
 draws, or the first of consecutive seeds. Finished runs are kept in the folder `cache`, if any takes long.
-
-It may import its parent's modules, and what these may.
 """
 
 NAMES = (

@@ -11,9 +11,9 @@ from typing import Any
 import pandas as pd
 from matplotlib.figure import Figure
 
-from simdfl.studies.figures.claim import markdown, plan
-from simdfl.studies.figures.cost_of_verification import runs_with_twins
-from simdfl.studies.figures.style import DASHES, MARKERS, SHADES
+from benchmarks.figures.claim import markdown, plan
+from benchmarks.figures.cost_of_verification import runs_with_twins
+from benchmarks.figures.style import DASHES, MARKERS, SHADES
 
 NAME, PAGE = "cost_of_assurance", "results/cost"
 TRIALS = 1

@@ -19,6 +19,7 @@ from matplotlib.figure import Figure
 from rich.console import Console
 from scipy.stats import binomtest
 
+from benchmarks.figures.style import SHADES
 from contracts_model.draw import draw_validators
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
@@ -26,7 +27,6 @@ from simdfl.scenario import Scenario, loads
 from simdfl.scenario.schema import scenario_digest
 from simdfl.simulation.build import build
 from simdfl.simulation.world import World
-from simdfl.studies.figures.style import SHADES
 
 N, B = 16, 5
 FAIR = B / N * (N - B) / (N - 1)

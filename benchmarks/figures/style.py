@@ -48,7 +48,7 @@ def write_figure(figure: Any, name: str, trials: int, seed: int, folder: Path, c
     Parameters
     ----------
     figure : module
-        One of :mod:`simdfl.studies.figures`.
+        One of :mod:`benchmarks.figures`.
     name : str
         Of the files.
     trials, seed : int

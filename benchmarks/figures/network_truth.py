@@ -2,14 +2,14 @@
 
 Each row is one run (or one for each trial where chance decides) of :mod:`simdfl.network` in the fidelity
 ``kernel``, set up as the source says. The published series stand in
-``topologies/data/propagation_measurements.csv``.
+``benchmarks/data/propagation_measurements.csv``.
 
 References
 ----------
 Queue: L. Kleinrock, Queueing Systems I, 1975, section 5.6. Push: B. Pittel, SIAM J. Appl. Math. 47(1), 1987.
 gossipsub v1.0: D. Vyzovitis, gerbil-simsub (gist 25a53ec1). Bitcoin: A. Gervais et al., CCS 2016. Megabytes: Vac
 research log of 2025-08-12, nim-libp2p in Shadow; its lines and latencies as in forum.vac.dev/t/283. Rounds of
-large models: ``topologies/data/published_rounds.csv`` names the sources.
+large models: ``benchmarks/data/published_rounds.csv`` names the sources.
 """
 
 from __future__ import annotations
@@ -26,18 +26,19 @@ import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
+from benchmarks.figures.network_stage import Stage, dialled, equal_links
+from benchmarks.figures.simblock_links import arrivals
+from benchmarks.figures.style import SHADES
+from benchmarks.measured_flows import ENDLESS_MB, read_exchanges, read_flows, simulate_rounds
+from benchmarks.measured_steps import read_cells, simulate
+from benchmarks.measurements import read_table
+from benchmarks.published_rounds import read_rounds, simulate_exchange
 from simdfl.kernel import Environment
 from simdfl.network import Conditions, Message, Network, Traffic
 from simdfl.network.message import HEADER_BYTES
 from simdfl.rng import Rng
-from simdfl.studies.figures.network_stage import Stage, dialled, equal_links
-from simdfl.studies.figures.simblock_links import arrivals
-from simdfl.studies.figures.style import SHADES
-from simdfl.studies.measured_flows import ENDLESS_MB, read_exchanges, read_flows, simulate_rounds
-from simdfl.studies.measured_steps import read_cells, simulate
-from simdfl.studies.published_rounds import read_rounds, simulate_exchange
 from topologies.bandwidth import sample_bandwidth
-from topologies.regions import assign_regions, load_latency, load_shares, read_table, spread_shares
+from topologies.regions import assign_regions, load_latency, load_shares, spread_shares
 
 TRIALS = 3
 """Messages, or runs, that a row averages."""

@@ -1,4 +1,4 @@
-"""The verified protocol in real processes beside its simulation: ``python -m simdfl.studies.live_comparison``.
+"""The verified protocol in real processes beside its simulation: ``python -m benchmarks.live_comparison``.
 
 The simulation gets the scenario and this machine's device profile, as ``simdfl doctor --profile`` measures it.
 All predictions are made before the first live run, and nothing is fitted. Arguments choose among the cases.

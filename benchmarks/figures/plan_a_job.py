@@ -12,10 +12,10 @@ from typing import Any
 import pandas as pd
 from matplotlib.figure import Figure
 
+from benchmarks.figures.claim import markdown, plan
+from benchmarks.figures.cost_of_verification import runs_with_twins
+from benchmarks.figures.style import SHADES
 from contracts_model.incentives import derive_deposit
-from simdfl.studies.figures.claim import markdown, plan
-from simdfl.studies.figures.cost_of_verification import runs_with_twins
-from simdfl.studies.figures.style import SHADES
 from simdfl.units import ETHER
 
 NAME, PAGE = "plan_a_job", "run/plan-a-job"

@@ -17,8 +17,8 @@ import numpy as np
 import pandas as pd
 from matplotlib.figure import Figure
 
+from benchmarks.figures.style import DASHES, SHADES
 from contracts_model.draw import draw_validators
-from simdfl.studies.figures.style import DASHES, SHADES
 
 N, B = 16, 7
 TRIALS = 4000

@@ -61,27 +61,29 @@ DEFAULTS: dict[str, Any] = {
     "learning.local_steps.optimiser.learning_rate": 0.001,
     "learning.compression.name": "none",
 }
+"""What a manifest of version 2 leaves out; one of version 3 states every setting."""
 COVERED: dict[str, tuple[Any, ...]] = {
     "protocol.arithmetic.name": ("portable",),
-    "protocol.anchoring.policy": (None,),
-    "protocol.canary_permille": (None,),
-    "protocol.rollback_steps": (None,),
-    "protocol.replay_steps": (None,),
+    "protocol.anchoring.policy": (None, "step"),
+    **dict.fromkeys(("protocol.canary_permille", "protocol.rollback_steps", "protocol.replay_steps"), (None, 0)),
     "beacon.scheme": ("pvss_ldei", "pvss_scrape", "pvss_schoenmakers"),
-    "beacon.paired": (None,),
+    "beacon.paired": (None, False),
     "learning.dataset.name": ("digits", "synthetic"),
     "learning.augmentation.name": (None, "crop_flip", "crop", "flip"),
+    "learning.privacy.data": (None, "public"),
     "learning.model.name": ("mlp", "logistic"),
     "learning.model.params.activation": (None, "relu"),
+    "learning.loss.name": (None, "cross_entropy"),
+    "learning.loss.params": (None, {"label_smoothing": 0}),
+    "learning.precision": (None, "float32"),
     "learning.optimiser.name": ("sgd", "momentum", "adam"),
     "learning.optimiser.schedule.name": ("constant", "cosine", "step"),
     "learning.local_steps.optimiser.name": ("sgd", "momentum", "adamw"),
+    "learning.local_steps.optimiser.schedule.name": (None, "constant"),
     "learning.compression.name": ("none", "float16", "int8", "stochastic", "top_k", "plain_top_k"),
-    **dict.fromkeys(("learning.partition", "learning.privacy", "learning.loss"), (None,)),
-    **dict.fromkeys(("learning.precision", "learning.initial_weights"), (None,)),
-    **dict.fromkeys(("learning.local_steps.epochs", "learning.local_steps.optimiser.schedule"), (None,)),
-    **{f"learning.optimiser.params.{key}": (None,) for key in ("momentum", "weight_decay")},
-    **{f"learning.local_steps.optimiser.params.{key}": (None,) for key in ("momentum", "nesterov", "decay")},
+    **dict.fromkeys(("learning.partition", "learning.initial_weights", "learning.local_steps.epochs"), (None,)),
+    **{f"learning.optimiser.params.{key}": (None, 0) for key in ("momentum", "weight_decay")},
+    **{f"learning.local_steps.optimiser.params.{key}": (None, 0) for key in ("momentum", "nesterov", "decay")},
 }
 
 
@@ -246,11 +248,15 @@ def records(path: Path, size: int) -> dict[tuple[int, ...], bytes]:
 
 def name_run(manifest: dict[str, Any], deployment: dict[str, Any], profile: str) -> bytes:
     """Return the 32 bytes on which all draws and commitments depend."""
-    declared = {key: manifest[key] for key in manifest.keys() - {"version", "arithmetic", "code"}}
+    if manifest["format"] == "simdfl.manifest.v2":
+        reduced = {key: manifest[key] for key in manifest.keys() - {"version", "arithmetic", "code"}}
+        draws = tagged("simdfl/manifest", canonical_json(reduced))
+    else:
+        draws = bytes.fromhex(manifest["draws"])
     owner, *members = map(bytes.fromhex, [deployment["owner"], *deployment["members"]])
     late = b"".join(pack("<I", peer) for peer in deployment["latecomers"])
     address = tagged("simdfl/contract", owner, late, *members)[-20:]
-    return tagged("simdfl/run", tagged("simdfl/manifest", canonical_json(declared)), profile.encode(), address)
+    return tagged("simdfl/run", draws, profile.encode(), address)
 
 
 def possible_aggregates(job: Job, output: bytes, rows: list[np.ndarray]) -> Iterator[np.ndarray]:

@@ -58,16 +58,15 @@ def test_peers_draw_their_batches_from_their_own_records(protocol, monkeypatch):
     assert seen == {peer: {peer, peer + 6} & set(range(10)) for peer in range(6)}
 
 
-def test_the_older_keys_mean_the_same_partition_whoever_may_read():
-    new = {"learning.partition": {"name": "dirichlet", "params": {"alpha": 0.1}}}
-    old = {"learning.privacy": {"partition": "dirichlet", "alpha": 0.1}}
-    mixed = {"learning.partition": "dirichlet", "learning.privacy.alpha": 0.1}
-    private = {"learning.privacy.data": "private"}
+def test_a_partition_is_the_same_whoever_may_read():
+    new, even = (
+        {"learning.partition": {"name": "dirichlet", "params": {"alpha": alpha}}} for alpha in (0.1, 100)
+    )
     first, *others = (
         [records.tolist() for records in world(SERVER | changes).training.partition]
-        for changes in (new, old, mixed, old | private, new | private, old | {"learning.privacy.alpha": 100})
+        for changes in (new, new | {"learning.privacy.data": "private"}, even)
     )
-    assert [other == first for other in others] == [True, True, True, True, False]
+    assert [other == first for other in others] == [True, False]
     assert world(SERVER).training.partition is None
     assert world(SERVER | new).training.shards is None
 
@@ -76,14 +75,14 @@ def test_the_older_keys_mean_the_same_partition_whoever_may_read():
 @pytest.mark.parametrize(
     "changes",
     [
-        {"learning.privacy": {"partition": "dirichlet", "alpha": 0.1}},
+        {"learning.partition": {"name": "dirichlet", "params": {"alpha": 0.1}}},
         {"learning.partition": by_label},
         {"learning.dataset": "t.csv", "learning.partition": {"name": "column", "params": {"column": "site"}}},
         {"learning.dataset": "t.csv", "learning.partition": lambda labels: np.split(np.arange(96), 6)},
         {"learning.partition": "lists.json"},
         {"learning.dataset": "users.json"},
     ],
-    ids=["older keys", "function", "column", "function on a table", "index file", "leaf"],
+    ids=["dirichlet", "function", "column", "function on a table", "index file", "leaf"],
 )
 def test_a_partitioned_run_is_derived_from_its_folder_alone(changes, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -107,9 +106,9 @@ def test_a_partitioned_run_is_derived_from_its_folder_alone(changes, tmp_path, m
         ({"learning.dataset": {"train": TABLE, "test": TABLE}, "learning.dataset.params.user": "site"}, [20] * 6),
         ({"learning.partition": [range(peer + 1) for peer in range(6)]}, [1, 2, 3, 4, 5, 6]),
         ({"learning.partition": {5 - peer: np.arange(peer + 1) for peer in range(6)}}, [6, 5, 4, 3, 2, 1]),
-        ({"learning.privacy.partition": lambda labels: np.arange(12).reshape(6, 2)}, [2] * 6),
+        ({"learning.partition": lambda labels: np.arange(12).reshape(6, 2)}, [2] * 6),
     ],
-    ids=["pairs", "tables", "lists", "dict", "function at the older key"],
+    ids=["pairs", "tables", "lists", "dict", "function"],
 )
 def test_objects_stand_where_a_scenario_has_names(changes, sizes):
     assert list(map(len, world(SERVER | changes).training.partition)) == sizes
@@ -123,7 +122,7 @@ def test_the_values_of_a_grid_are_alternatives_and_not_peers():
 def test_a_leaf_file_given_as_a_partition_is_pointed_to_its_key(tmp_path):
     (tmp_path / "users.json").write_text(json.dumps({"user_data": {"u": {"x": [[1]], "y": [0]}}}))
     with pytest.raises(UserError, match=r"LEAF file.*learning\.dataset"):
-        world({"learning.privacy.partition": tmp_path / "users.json"})
+        world({"learning.partition": tmp_path / "users.json"})
 
 
 def test_the_report_draws_classes_by_peer_and_older_folders_open(tmp_path):

@@ -45,7 +45,7 @@ def test_an_own_function_is_bound_by_the_manifest_and_audited_once_it_is_trusted
 def test_the_twin_keeps_it_and_a_job_without_it_declares_nothing():
     world = build_run(*DIGITS, CROP_FLIP)
     assert unverified_twin(world.scenario).learning.augmentation == world.scenario.learning.augmentation
-    assert "augmentation" not in build_run().manifest["configuration"]["learning"]
+    assert build_run().manifest["configuration"]["learning"]["augmentation"] is None
 
 
 class Descending(Node):

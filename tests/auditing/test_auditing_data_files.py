@@ -78,7 +78,7 @@ def test_the_manifest_declares_a_precision_that_is_not_the_default(published):
     mine = json.loads((published / "manifest.json").read_text())
     assert other.manifest["dataset_root"] == mine["dataset_root"]
     assert other.manifest["configuration"]["learning"]["precision"] == "bfloat16"
-    assert "precision" not in mine["configuration"]["learning"]
+    assert mine["configuration"]["learning"]["precision"] == "float32"
     assert other.manifest != mine
 
 

@@ -45,7 +45,9 @@ def test_tampering_with_rollback_steps_or_the_settled_weights_is_a_violation(tmp
     folder = publish(tmp_path / "run", calm_run(*JOB)[1])
     assert audit(folder).verdict == "clean"
     forger = Forger(folder, tmp_path / "copy")
-    forger.json_of("manifest.json", lambda manifest: manifest["configuration"]["protocol"].pop("rollback_steps"))
+    forger.json_of(
+        "manifest.json", lambda manifest: manifest["configuration"]["protocol"].update(rollback_steps=0)
+    )
     assert audit(forger.folder).verdict == "violation"
     np.save(folder / "settled.npy", np.load(folder / "model.npy"))
     assert found(audit(folder)) == ["final_weights"]

@@ -249,7 +249,7 @@ def test_code_named_in_a_manifest_parameter_is_not_run(
 
     def change(manifest: dict[str, Any]) -> None:
         schedule = {"params": {"name": "brought_along:Schedule"}}
-        manifest["configuration"]["learning"]["optimiser"] = {"schedule": schedule}
+        manifest["configuration"]["learning"]["optimiser"]["schedule"] |= schedule
 
     assert audit(forger.json_of("manifest.json", change), 1).findings.not_derived
 

@@ -49,7 +49,6 @@ FLOWER: list[Edit] = [
         "num_supernodes=20 data.alpha=0.1",
         {"peers.count": 20, "learning.partition.params": {"alpha": 0.1}},
     ),
-    ("fedavg", "learning.privacy.alpha=0.1", {"learning.partition.params": {"alpha": 0.1}}),
     ("quick", "fraction_fit=50%", {"sampled_count": 3}),
     ("quick", "protocol.participation=0.5", {"sampled_count": 3}),
 ]

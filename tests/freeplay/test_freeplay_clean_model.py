@@ -1,10 +1,12 @@
 """The free adversary against jobs that check all gradients and roll back."""
 
-from dataclasses import replace
+from functools import partial
 
 import pytest
 
-from simdfl.releases.revisions import RULEBOOKS, RULES
+from simdfl.scenario.contract_terms import make_terms
+from simdfl.simulation.setups.verified import manifest
+from tests.freeplay import plain_training
 from tests.freeplay.campaign import search
 from tests.freeplay.clean_model import checked_world, replaying_world
 from tests.freeplay.progress import unequal_replaying_world
@@ -20,7 +22,8 @@ def test_a_few_free_plays_leave_a_clean_model():
 def test_only_without_exact_rollbacks_does_a_play_leave_an_invalid_gradient(monkeypatch):
     """Each new decision of a behaviour changes the plays, so the first one that shows it is searched for."""
     with monkeypatch.context() as patch:
-        patch.setitem(RULEBOOKS, RULES, replace(RULEBOOKS[RULES], exact_rollbacks=False))
+        patch.setattr(manifest, "make_terms", partial(make_terms, tallies_disputes=False))
+        patch.setattr(plain_training, "make_terms", manifest.make_terms)
         searched = ((seed, search(checked_world, [seed], most_tries=0)) for seed in range(FEW.stop, PLAYS))
         seed, finding = next((seed, finding) for seed, finding in searched if finding)
     assert finding.rule == "C1"

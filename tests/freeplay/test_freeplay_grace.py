@@ -1,11 +1,12 @@
 """The free adversary against jobs with a grace."""
 
-from dataclasses import replace
 from functools import partial
 
 import pytest
 
-from simdfl.releases.revisions import RULEBOOKS, RULES
+from simdfl.scenario.contract_terms import make_terms
+from simdfl.simulation.setups.verified import manifest
+from tests.freeplay import plain_training
 from tests.freeplay.campaign import search
 from tests.freeplay.clean_model import checked_world
 from tests.freeplay.honest import graceful_contracts
@@ -30,7 +31,8 @@ def test_a_few_free_plays_find_nothing(stage, plays):
 
 
 def test_without_the_patience_a_play_skips_too_many_updates(monkeypatch):
-    monkeypatch.setitem(RULEBOOKS, RULES, replace(RULEBOOKS[RULES], has_patience=False))
+    monkeypatch.setattr(manifest, "make_terms", partial(make_terms, has_patience=False))
+    monkeypatch.setattr(plain_training, "make_terms", manifest.make_terms)
     assert search(unequal_world, range(30), most_tries=0).rule == "P1"
 
 

@@ -55,7 +55,7 @@ def readers(folder: Path) -> list[Callable[[bytes], Any]]:
 
     def json_file(data: bytes) -> None:
         written(data)
-        read_json(folder, NAME, "simdfl.manifest.v2")
+        read_json(folder, NAME, "simdfl.manifest.v3")
 
     def certificate(data: bytes) -> None:
         written(data)

@@ -46,7 +46,7 @@ def test_a_run_shows_and_keeps_its_notices_and_those_that_baselines_add(tmp_path
 
 
 def test_a_sweep_says_that_what_it_varies_has_no_effect(tmp_path):
-    sweep = {"name": "x", "grid": {"learning.privacy.alpha": [0.1, 100]}, "twins": ["a"]}
+    sweep = {"name": "x", "grid": {"protocol.arithmetic.device_classes": [2, 4]}, "twins": ["a"]}
     plan = plan_given({**SMALL, "baselines": {"a": {"protocol": "all_reduce"}}}, sweep)
     tables = collect_sweep(plan, {run.key: run_one(run.scenario) for run in plan.runs})
     write_sweep(tmp_path, tables)
@@ -55,7 +55,8 @@ def test_a_sweep_says_that_what_it_varies_has_no_effect(tmp_path):
     assert "2 of 4" in notice
     assert [bool(cell) for cell in study.runs["notices"]] == [True, False, True, False]
     assert all(
-        "learning.privacy.alpha has no" in text for text in (notice, repr(study), render_sweep(tables, []))
+        "protocol.arithmetic.device_classes has no" in text
+        for text in (notice, repr(study), render_sweep(tables, []))
     )
 
 

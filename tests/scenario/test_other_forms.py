@@ -130,7 +130,7 @@ def test_own_code_gets_a_sequence_as_it_was_given_unless_it_asks_for_a_list():
         ("learning.partition", [[0], [1]], {"name": "dirichlet", "params": {"alpha": 0.5}}),
         ("learning.partition", [[0], [1]], "iid"),
         ("learning.partition", "iid", [[0], [1]]),
-        ("learning.privacy.partition", [[0], [1]], {"name": "classes"}),
+        ("learning.partition", [[0], [1]], {"name": "classes"}),
         ("peers.table", [{"speed": 1}, {"speed": 2}], {"uplink_mbps": [3, 4]}),
         ("peers.table", "devices.csv", {"uplink_mbps": [3, 4]}),
         ("network.latency", [[0, 1], [1, 0]], {"a": {"b": 4}}),

@@ -12,7 +12,7 @@ from simdfl.scenario.applicability import LIVE, UNDECLARED, Mark, NoEffect, fiel
 from simdfl.scenario.catalogue import KINDS_AT
 from simdfl.scenario.fields import Registered, Section
 from simdfl.scenario.inert_keys import inert_keys
-from simdfl.scenario.manifest_settings import declare
+from simdfl.scenario.manifest_settings import declare, deviations
 from simdfl.scenario.parsing.files import FILE_KEYS
 
 FIELDS = fields_by_key(Scenario)
@@ -41,7 +41,11 @@ def test_a_manifest_declares_no_key_that_its_protocol_ignores():
 def test_an_undeclared_key_is_left_out_at_any_depth():
     learning = {"nominal_parameters": 5, "privacy": {"data": "private", "leakage": {"step": 1}}}
     scenario = Scenario(name="x", peers={"count": 8}, learning=learning)
-    assert declare(scenario) == {"learning": {"privacy": {"data": "private"}}}
+    declared = declare(scenario)
+    assert declared["learning"]["privacy"] == {"data": "private", "dp": None}
+    assert "nominal_parameters" not in declared["learning"]
+    assert "peers" not in declared
+    assert deviations(scenario) == {"learning": {"privacy": {"data": "private"}}}
 
 
 def test_protocols_list_only_keys_that_exist():

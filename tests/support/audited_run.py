@@ -23,6 +23,7 @@ from simdfl.auditing.reading import read_lines
 from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
+from simdfl.formats.defaults import complete_keys
 from simdfl.results.storage.publication import write_json, write_lines, write_publication
 from simdfl.rng import Rng
 from simdfl.scenario import loads
@@ -105,6 +106,7 @@ def declare(patch: pytest.MonkeyPatch, change: Callable[[dict[str, Any]], Any]) 
     def make_changed(*arguments: Any) -> dict[str, Any]:
         manifest: dict[str, Any] = make(*arguments)
         change(manifest)
+        complete_keys(manifest["configuration"], "job")  # a change may state only a part of a section
         return manifest
 
     patch.setattr(building, "make_manifest", make_changed)

@@ -20,8 +20,9 @@ from contracts_model.treasury import Treasury
 from simdfl.auditing import learning
 from simdfl.auditing.report import as_text
 from simdfl.crypto.hashing import keccak256
+from simdfl.formats.defaults import complete_keys
 from simdfl.learning.optimisation.optimisers import Optimiser
-from simdfl.scenario.manifest_settings import complete
+from simdfl.support.trees import value_at
 from spec import checker
 from tests.learning.portable.twins import OPERATIONS, by_twin
 from tests.learning.portable.vectors import (
@@ -160,15 +161,12 @@ def page(name):
     return (SPEC.parent / "docs" / "reference" / name).read_text("utf-8")
 
 
-def test_the_defaults_of_checker_and_page_are_those_of_a_manifest():
+def test_the_defaults_of_checker_and_page_are_those_of_a_manifest_of_version_2():
     stated = dict(re.findall(r"^\| `([a-z_.]+)` \| `([\w.]+)` \|$", page("published-format.md"), re.MULTILINE))
     assert stated == {key: str(value) for key, value in checker.DEFAULTS.items()}
-    settings = complete({"learning": {"local_steps": {"count": 1}}})
-    for key, default in checker.DEFAULTS.items():
-        value = settings
-        for part in key.split("."):
-            value = getattr(value, part)
-        assert value == default
+    settings = {"learning": {"local_steps": {"count": 1}}}
+    complete_keys(settings, "job")
+    assert {key: value_at(settings, key.split(".")) for key in checker.DEFAULTS} == checker.DEFAULTS
 
 
 def test_the_page_has_the_signature_of_every_function():

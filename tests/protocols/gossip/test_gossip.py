@@ -349,7 +349,9 @@ def test_private_shards_pull_the_models_apart() -> None:
     """Uneven shards: the consensus distance grows, as every peer learns from classes of its own."""
     _, public = honest_run()
     _, private = run_gossip(
-        "learning.evaluate_every=1", "learning.privacy={data: private, partition: dirichlet, alpha: 0.1}"
+        "learning.evaluate_every=1",
+        "learning.privacy.data=private",
+        "learning.partition={name: dirichlet, params: {alpha: 0.1}}",
     )
     distances = [
         max(row["consensus_distance"] for row in r.steps if row["consensus_distance"] is not None)

@@ -11,7 +11,6 @@ from adversaries import ADVERSARIES
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine, attack_decides
 from simdfl.protocols.node import Node, Signal, Update
-from simdfl.releases.revisions import corrections_since
 from tests.support.nodes import (
     CRASH,
     FLIP,
@@ -301,12 +300,9 @@ def test_a_server_without_a_model_is_not_told_that_nothing_was_learned():
     assert "nothing_learned" in codes(run(Idle, SHORT))
 
 
-def test_a_stored_speed_up_of_zero_is_outdated():
+def test_peers_that_compute_no_gradient_have_no_speed_up():
     world = world_of(each_step(lambda node: node.sleep(1)), SHORT)
     assert world.run().summary["speed_up"] is None
-    for stored, is_outdated in [(0.0, True), (None, False), (2.5, False)]:
-        found = corrections_since("0.9.0.dev2", world.scenario, {"figures": {"speed_up": stored}})
-        assert any("speed_up" in one.what for one in found) == is_outdated
 
 
 def test_settings_of_the_shipped_gradient_are_said_to_be_unused():

@@ -20,9 +20,7 @@ from simdfl.auditing.published import open_published
 from simdfl.auditing.resolving import with_provided
 from simdfl.cli import main
 from simdfl.errors import UserError
-from simdfl.releases.revisions import RULES, follows
-from simdfl.results.export import trained
-from simdfl.scenario.manifest_settings import complete
+from simdfl.scenario.sections import Learning
 
 SOURCE = """
 from os import system
@@ -110,7 +108,7 @@ def test_no_code_runs_unless_the_auditor_names_it_and_it_has_the_declared_hash(f
 
 @pytest.mark.parametrize("name", ["system", "nnx.Module", "__builtins__", "absent"])
 def test_a_manifest_names_only_what_the_trusted_file_defines(code, tmp_path, name):
-    section = complete({"learning": {"dataset": {"name": f"mine:{name}"}}}).learning
+    section = Learning(dataset={"name": f"mine:{name}"})
     with pytest.raises(Unusable):
         with_provided(
             section, tmp_path, Provided(code=code), {"mine": hashlib.sha256(code.read_bytes()).hexdigest()}
@@ -158,15 +156,3 @@ def test_a_run_without_a_chain_is_exported_as_not_audited(code, tmp_path):
     assert "not audited" in (tmp_path / "out" / "README.md").read_text("utf-8")
     tensors = load_file(tmp_path / "out" / "model.safetensors")
     assert np.array_equal(tensors["layers.0.weight"], run.weights["layers.0.weight"])
-
-
-def test_a_run_without_a_chain_is_rebuilt_by_its_own_rules(tmp_path, monkeypatch):
-    folder = simdfl.simulate({"protocol": {"name": "parameter_server", "steps": 1}}).save(tmp_path / "run")
-    seen, load_task = [], trained.load_task
-    monkeypatch.setattr(trained, "load_task", lambda *given: seen.append(follows(RULES)) or load_task(*given))
-    trained.open_trained(folder, Provided())
-    provenance = json.loads((folder / "provenance.json").read_text())
-    del provenance["rules"]
-    (folder / "provenance.json").write_text(json.dumps(provenance))
-    trained.open_trained(folder, Provided())
-    assert seen == [True, False]

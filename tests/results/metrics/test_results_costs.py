@@ -7,7 +7,6 @@ import pytest
 
 from simdfl.execution.sweep import run_one
 from simdfl.protocols.events import StepFinished
-from simdfl.releases.revisions import AS_LIBRARIES_DO, corrections_since
 from simdfl.results.metrics.overhead import TO_TARGET, Target, ratios
 from simdfl.results.sweeps.sweep_tables import collect_sweep
 from simdfl.scenario import Scenario
@@ -83,14 +82,6 @@ def test_each_side_is_charged_until_the_step_at_which_it_reaches_the_target_itse
         row["loss"] = loss
     found = ratios(run, twin, Target("loss", 2.0))
     assert [found[name] for name in (*TO_TARGET, "costs_counted")] == [3 / 1.5, 9 / 1.5, 240 / 15, 1.0]
-
-
-def test_a_run_that_an_earlier_release_has_kept_without_counts_is_computed_again():
-    counted, older = (
-        set(corrections_since(AS_LIBRARIES_DO, Scenario(name="x"), {"figures": figures}))
-        for figures in ({"honest_bytes": 1.0}, {"gradient_bytes": 1.0})
-    )
-    assert older > counted
 
 
 def test_without_the_counts_of_either_side_the_ratios_are_marked_as_estimates():

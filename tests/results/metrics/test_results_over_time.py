@@ -5,7 +5,6 @@ import pytest
 
 import simdfl
 from simdfl.execution.sweep import run_one
-from simdfl.releases.revisions import corrections_since
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.study import Study
 from simdfl.results.sweeps.sweep_tables import collect_sweep
@@ -83,8 +82,7 @@ def test_the_last_snapshot_is_the_final_result(crashed):
 
 
 @pytest.mark.parametrize(("changes", "has_drifted"), [({}, False), (STRAGGLER, True)])
-def test_only_runs_whose_peers_drift_apart_have_snapshots_and_are_computed_again(changes, has_drifted):
+def test_only_runs_whose_peers_drift_apart_have_snapshots(changes, has_drifted):
     [run] = plan_given(GOSSIP, {"name": "x", "set": changes}).runs
     result = run_one(run.scenario)
     assert any(row["snapshot_s"] for row in result["steps"]) == has_drifted
-    assert bool(corrections_since("0.8.0.dev3", run.scenario, result)) == has_drifted

@@ -11,7 +11,6 @@ import pytest
 import simdfl
 from simdfl.errors import UserError
 from simdfl.notices import collecting
-from simdfl.releases.revisions import FIRST, corrections_since
 from simdfl.rng import Rng
 from simdfl.scenario import load
 from simdfl.scenario.contract_terms import deadlines
@@ -227,11 +226,6 @@ def test_deadlines_allow_for_the_slowest_device_and_the_narrowest_link():
     lines = {"network.uplink_mbps": 20, "network.downlink_mbps": 20}
     slow = {"peers.table": {"compute_factor": [1, 1e6, 1, 1]}, "learning.batch_size": 999}
     assert allowed_s(slow) > allowed_s(lines) < allowed_s(lines | {"topology": ring(bandwidth_mbps=0.001)})
-
-
-def test_results_that_were_kept_for_a_graph_of_ones_own_are_computed_again():
-    own, shipped = scenario({"topology": ring(nx.DiGraph)}), scenario({"topology.name": "ring"})
-    assert set(corrections_since(FIRST, own)) > set(corrections_since(FIRST, shipped))
 
 
 @pytest.mark.parametrize("table", [{}, {"network.latency": np.full((4, 4), 9.0)}])

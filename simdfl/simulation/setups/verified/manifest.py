@@ -76,6 +76,9 @@ def _resolved(scenario: Scenario) -> dict[str, Any]:
     settings = declare(scenario)
     add_default_parameters(settings["learning"])
     settings["learning"]["compression"]["error_feedback"] = scenario.learning.compression.feedback
+    rounds = settings["learning"]["local_steps"]
+    if rounds and rounds["moments"] == "auto" and not scenario.protocol.replay_steps:
+        rounds["moments"] = "reset"
     settings["contracts"] |= deadlines(scenario) | {"assumed_byzantine": bound_of_contracts(scenario)}
     settings["beacon"]["threshold_percent"] = threshold_percent(scenario, scenario.peers.count)
     return settings

@@ -126,9 +126,8 @@ def test_setting_deadlines_explicitly_to_their_automatically_computed_values_giv
     assert make(chain, *same).run().trace_digest == result.trace_digest
 
 
-def test_the_manifest_omits_deadlines_that_have_their_usual_values() -> None:
-    """The manifest determines a job's ID and its random numbers, which must not change with such entries."""
-    assert make().manifest["configuration"]["contracts"] == {"assumed_byzantine": 2}
+def test_the_manifest_states_deadlines_that_have_their_usual_values() -> None:
+    assert make().manifest["configuration"]["contracts"].items() >= USUAL_S.items()
 
 
 def test_deadlines_set_by_the_user_are_kept() -> None:

@@ -1,0 +1,160 @@
+# yaml-language-server: $schema=scenario.schema.json
+name: server
+description: A run without a chain, whose data set and model have their default parameters.
+seed: 1
+protocol:
+  name: parameter_server
+  params: {}
+  steps: 3
+  validators: 2
+  checks: 0
+  replay_steps: 0
+  clip_radius: 1.0
+  exchange: whole
+  rollback_steps: 0
+  max_deviation: 10.0
+  participation: 1.0
+  download: null
+  rule:
+    name: mean
+    params: {}
+    then: null
+  gossip:
+    order: combine_and_adapt
+    partners: all
+    degree: 2
+  anchoring:
+    policy: step
+  canary_permille: 0
+  arithmetic:
+    name: exact
+    device_classes: 3
+    relative_error: 0.0001
+peers:
+  count: 4
+  device: laptop_cpu
+  speed_spread: 0.0
+  portable_factor: null
+  table: null
+adversaries: []
+membership: []
+faults: []
+turns: []
+topology:
+  name: random_regular
+  params: {}
+network:
+  fidelity: auto
+  knowledge: shared
+  latency: simblock_2019
+  latency_kind: null
+  shares: bitcoin_2019
+  bandwidth: simblock_2019
+  uplink_mbps: null
+  downlink_mbps: null
+  latency_ms: null
+  access_latency_ms: 2.0
+  jitter: 1.0
+  jitter_ms: null
+  jitter_tail: exponential
+  transport: tcp
+  socket_buffer_mb: 4.0
+  connections: 1
+  routing: direct
+  loss: 0.0
+  server: null
+  schedule: []
+  gossip:
+    name: flood
+    params: {}
+learning:
+  dataset:
+    name: synthetic
+    params: {}
+  partition: null
+  augmentation: null
+  privacy:
+    data: public
+    partition: iid
+    alpha: 0.5
+    dp: null
+    leakage: null
+  model:
+    name: mlp
+    params: {}
+  passes: auto
+  loss:
+    name: cross_entropy
+    params: {}
+    task: classification
+  initial_weights: null
+  initial_spread: 0.0
+  bind_code: false
+  batch_size: 32
+  optimiser:
+    name: momentum
+    learning_rate: 0.1
+    schedule:
+      name: constant
+      params: {}
+    params: {}
+    decay_groups: []
+  worker_momentum: 0.0
+  local_steps: null
+  compression:
+    name: none
+    params: {}
+    error_feedback: null
+  evaluate_every: 10
+  precision: float32
+  nominal_parameters: null
+  nominal_flops: null
+beacon:
+  scheme: pvss_ldei
+  threshold_percent: null
+  group: bls12_381
+  epoch_outputs: 16
+  verification: disputes
+  paired: false
+chain:
+  profile: app_chain
+  block_time_s: null
+  gas_limit: null
+  tx_gas_cap: null
+  max_code_bytes: 24576
+  genesis_timestamp_s: 1767225600
+  finality_blocks: null
+  source: null
+  reorgs: []
+  demand: null
+  expiry_s: null
+contracts:
+  deposit_wei: 32000000000000000000
+  reward_wei: 1000000000000000
+  reporter_percent: 25
+  probation_steps: 0
+  assumed_byzantine: null
+  contribution: null
+  absence: penalise
+  pause_s: 14400
+  grace_percent: 0
+  least_grace_s: null
+  work_s: null
+  register_s: null
+  deal_s: null
+  commit_s: null
+  sum_s: null
+  reveal_s: null
+  recover_s: null
+  vote_s: null
+  short_deadlines: refuse
+baselines: {}
+output:
+  folder: server
+  trace: digest
+  perfetto: false
+  audit: true
+  private_aggregates: false
+  leakage_images: false
+  target_loss: null
+  target_accuracy: null

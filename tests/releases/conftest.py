@@ -3,14 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from simdfl.releases import old_names
-
 collect_ignore_glob = ["*/program.py"]
-
-
-@pytest.fixture(autouse=True)
-def nothing_said_yet(monkeypatch):
-    monkeypatch.setattr(old_names, "_said", set())
 
 
 @pytest.fixture

@@ -148,7 +148,7 @@ class Recorded:
 
 
 def _by_step(steps: Mapping[str, list[Row]], column: str) -> dict[str, dict[int, float]]:
-    """Return for each run a column of its steps, where that has a value; older runs may lack the column."""
+    """Return for each run a column of its steps, where that has a value; a stored run may lack the column."""
     found = {}
     for run, rows in steps.items():
         found[run] = {row["step"]: round(row[column], 4) for row in rows if row.get(column) is not None}

@@ -18,7 +18,7 @@ from simdfl.scenario.sweeps.sweep_file import VARIANTS
 from simdfl.support.formatting import number
 
 SETUP = "setup"
-"""The attribute of ``runs`` that holds :func:`setup_of`; tables of earlier releases lack it."""
+"""The attribute of ``runs`` that holds :func:`setup_of`; a stored table may lack it."""
 MAIN_KEYS = {
     "protocol.name": "protocol {}",
     "peers.count": "{} peers",
@@ -82,7 +82,7 @@ def setup_sentences(tables: SweepTables) -> list[str]:
     """Return the base scenario with its main fixed settings, the attacks, and the target."""
     setup = tables.runs.attrs.get(SETUP)
     if setup is None:
-        return ["The release that wrote these tables did not record the fixed settings.", *_target(tables)]
+        return ["These tables do not record the fixed settings.", *_target(tables)]
     fixed, attacks = setup["fixed"], setup["attacks"]
     stated = ", ".join(words.format(short_name(fixed[key])) for key, words in MAIN_KEYS.items() if key in fixed)
     more = f" and {len(attacks) - MOST_ATTACKS} more" if len(attacks) > MOST_ATTACKS else ""

@@ -13,7 +13,7 @@ from simdfl.learning.engine import local_steps
 from simdfl.learning.optimisation import compression, optimisers, schedules
 from simdfl.learning.partitioning import partitioners
 from simdfl.learning.portable.compiling import portable
-from simdfl.releases.old_names import OldNameWarning
+from simdfl.notices import SimdflNotice
 from simdfl.scenario.from_python import plan_given
 from simdfl.scenario.load import SHIPPED, load
 from simdfl.scenario.parsing.fallbacks import ALWAYS_PORTABLE
@@ -69,7 +69,7 @@ def test_a_baseline_falls_back_alone_unless_it_asks_for_portable():
 
 
 def test_a_sweep_of_the_demo_falls_back_by_point_and_says_so():
-    with pytest.warns(OldNameWarning, match="learning.optimiser"):
+    with pytest.warns(SimdflNotice, match="learning.optimiser"):
         plan = plan_given(DEMO, {"name": "x", "grid": {"learning.optimiser.name": ["optax:lion", "sgd"]}})
     assert [run.scenario.protocol.arithmetic.name for run in plan.runs] == ["exact", "portable"]
 

@@ -98,7 +98,7 @@ def test_runs_with_a_users_optimisers_are_audited_as_they_were_made(tmp_path, mo
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
     build = import_module("simdfl.simulation.build")
     for revision, sees_tree in ((FIRST, False), (AS_LIBRARIES_DO, True)):
-        monkeypatch.setattr(manifest, "RULES", revision)
+        monkeypatch.setattr(manifest, "REVISION", revision)
         monkeypatch.setattr(build, "make_optimiser", partial(make_optimiser, sees_tree=sees_tree))
         monkeypatch.setattr(build, "make_local_steps", partial(make_local_steps, sees_tree=sees_tree))
         run = simdfl.simulate(settings | {"learning.bind_code": True}, baselines=False)

@@ -6,11 +6,14 @@ import math
 import os
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from copy import deepcopy
 from typing import Any, NamedTuple
 
 from simdfl.formats.defaults import Settings
 from simdfl.notices import Notice
 
+PARTITION, OLDER_PARTITION, ALPHA = "learning.partition", "learning.privacy.partition", "learning.privacy.alpha"
+USUAL_ALPHA = 0.5
 USUAL_STEP_S = 4.0
 """Two blocks of the default chain: what turns the seconds of ``network.churn`` into steps."""
 
@@ -126,7 +129,6 @@ def translate(settings: Settings) -> list[Notice]:
         _rename_attacks(settings.get(section))
     if _get(settings, "learning.model.name") in (None, "mlp"):
         _pop(settings, "learning.model.params.name")  # it only labelled the model
-    move_partition(settings)
     return differences
 
 
@@ -137,13 +139,25 @@ def has_removed_keys(settings: Settings) -> bool:
 
 def move_partition(settings: Settings) -> None:
     """Turn ``learning.privacy.partition`` and ``alpha`` into ``learning.partition``, which prevails over them."""
-    older, alpha = _pop(settings, "learning.privacy.partition"), _pop(settings, "learning.privacy.alpha")
-    chosen = _get(settings, "learning.partition")
+    chosen, older, alpha = _get(settings, PARTITION), _pop(settings, OLDER_PARTITION), _pop(settings, ALPHA)
     if chosen is None and older not in (None, "iid"):
         chosen = {"name": older, "params": {}} if older == "dirichlet" else older
-        _put(settings, "learning.partition", chosen)
-    if isinstance(chosen, dict) and chosen.get("name") == "dirichlet" and alpha not in (None, 0.5):
+        _put(settings, PARTITION, chosen)
+    if isinstance(chosen, dict) and chosen.get("name") == "dirichlet" and alpha not in (None, USUAL_ALPHA):
         chosen["params"] = {"alpha": alpha} | chosen.get("params", {})
+
+
+def move_baseline_partition(changes: Settings, scenario: Settings) -> None:
+    """Let a baseline that changes one of those two keys state its whole partition, given its stored scenario."""
+    stated = {key: _pop(changes, key) for key in (OLDER_PARTITION, ALPHA) if _place(changes, key)}
+    if not stated or _place(changes, PARTITION):
+        return
+    merged = {key: deepcopy(_get(scenario, key)) for key in (PARTITION, OLDER_PARTITION, ALPHA)} | stated
+    alpha = merged[ALPHA]
+    move_partition(merged)
+    if isinstance(chosen := merged[PARTITION], dict) and chosen.get("name") == "dirichlet":
+        chosen["params"] = {"alpha": alpha} | chosen.get("params", {})  # else it would inherit the scenario's
+    _put(changes, PARTITION, chosen)
 
 
 def _place(settings: Any, key: str) -> tuple[Settings, str] | None:

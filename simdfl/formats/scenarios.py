@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simdfl.formats.defaults import Settings, complete_keys
-from simdfl.formats.old_keys import has_removed_keys, translate
+from simdfl.formats.old_keys import has_removed_keys, move_baseline_partition, move_partition, translate
 from simdfl.notices import Notice
 from simdfl.support.trees import value_at
 
@@ -32,8 +32,10 @@ def upgrade(settings: Settings) -> list[Notice]:
     differences = [*_restore_moments(settings), *translate(settings)]
     baselines = settings.get("baselines")
     for name, changes in baselines.items() if isinstance(baselines, dict) else ():
-        its_own = translate(changes) if isinstance(changes, dict) else []
-        differences += [notice.reworded(f"In the baseline {name}, {notice}") for notice in its_own]
+        if isinstance(changes, dict):
+            differences += [notice.reworded(f"In the baseline {name}, {notice}") for notice in translate(changes)]
+            move_baseline_partition(changes, settings)
+    move_partition(settings)
     complete_keys(settings, "job")
     complete_keys(settings, "simulation")
     return differences

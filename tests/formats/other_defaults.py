@@ -5,8 +5,11 @@ It runs in a process of its own, as the sections of a scenario are built only on
 
 import hashlib
 import json
+from inspect import unwrap
 import sys
 from pathlib import Path
+
+import numpy as np
 
 import simdfl
 from simdfl.auditing.inspection import Request, inspect
@@ -57,7 +60,7 @@ def change_defaults():
         section.model_rebuild(force=True)
     for (section, name), changes in PARAMETERS.items():
         function = REGISTRIES[section][name]
-        function.__kwdefaults__ |= changes
+        unwrap(function).__kwdefaults__ |= changes
         assert changes.keys() <= default_parameters(function).keys()
     contract_terms.USUAL_S["commit_s"] = contract_terms.USUAL_WITH_SUM_S["commit_s"] = 77
 
@@ -72,7 +75,7 @@ def what_it_gives(folder):
     except simdfl.UserError as error:
         return found | {"refusal": str(error)}
     outputs = trained.model.apply(trained.weights, trained.data.x_test[:8])
-    return found | {"export": hashlib.sha256(outputs.tobytes()).hexdigest()}
+    return found | {"export": hashlib.sha256(np.asarray(outputs).tobytes()).hexdigest()}
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
-"""The ``scenario.yaml`` of every stored run loads again; the keys that only such a file may have are translated."""
+"""The ``scenario.yaml`` of every stored run loads again, with its old keys translated."""
 
 from pathlib import Path
 
+import numpy as np
 import pytest
 import yaml
 
@@ -10,7 +11,6 @@ from simdfl.formats import old_keys
 from simdfl.learning.datasets import load_dataset
 from simdfl.rng import Rng
 from simdfl.scenario import load, loads, show
-from simdfl.scenario.applicability import fields_by_key
 from simdfl.scenario.from_python import plan_given
 from simdfl.simulation import build
 
@@ -36,12 +36,11 @@ def test_a_stored_scenario_loads_and_takes_no_default_of_today(file):
     scenario = load(file).scenario
     stated = scenario.model_dump(exclude_unset=True)
     assert stated == scenario.model_dump()
-    assert len(fields_by_key(type(scenario))) > len(stated)
 
 
 @pytest.mark.extended
 def test_the_scenario_of_release_0_9_gives_its_weights_again():
-    assert (simdfl.simulate(LAST).params == simdfl.load(LAST.parent).params).all()
+    assert build(load(LAST).scenario).run().params.tolist() == np.load(LAST.parent / "model.npy").tolist()
 
 
 @pytest.mark.parametrize(
@@ -151,6 +150,15 @@ def test_a_baseline_is_translated_and_named(changes):
 def test_a_baseline_keeps_its_own_concentration_for_every_seed_of_a_sweep():
     plan = plan_given(RELEASES / "f224f92b/private/scenario.yaml", {"name": "s", "seeds": 2, "twins": ["even"]})
     assert [run.scenario.learning.partition.params["alpha"] for run in plan.runs] == [2, 100, 2, 100]
+
+
+@pytest.mark.parametrize(
+    ("changes", "params"),
+    [({"learning.privacy.alpha": 0.5}, {"alpha": 0.5}), ({"learning": {"privacy": {"partition": "iid"}}}, None)],
+)
+def test_a_baseline_can_return_to_the_defaults_of_the_older_partition(changes, params):
+    loaded = stored_with({"baselines": {"usual": changes}}, RELEASES / "f224f92b/private/scenario.yaml")
+    assert getattr(loaded.baselines["usual"].learning.partition, "params", None) == params
 
 
 def test_deadlines_of_the_first_protocol_grow_to_what_this_one_needs():

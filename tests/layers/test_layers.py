@@ -21,7 +21,6 @@ LAYERS = (
         "plugins",
         "support",
         "inputs",
-        "releases",
         "errors",
         "units",
         "parameters",
@@ -40,7 +39,7 @@ LAYERS = (
     {"results"},
     {"execution"},
     {"live"},
-    {"studies", "testing", "api", "lab", "course", "names", "catalogue", "retired"},
+    {"studies", "testing", "api", "lab", "course", "names", "catalogue"},
     {"commands", "cli"},
     {"run", "__main__"},
 )
@@ -55,7 +54,7 @@ ALLOWED = {
     "topologies": {
         *("numpy", "scipy", "networkx"),
         *("simdfl.errors", "simdfl.inputs.named_files", "simdfl.tabular"),  # to read users' files
-        *("simdfl.support.formatting", "simdfl.releases.old_modules"),
+        "simdfl.support.formatting",
     },
     # Poison and rules know no peers: an attacker who knows the defence computes with it.
     "adversaries": {
@@ -66,7 +65,7 @@ ALLOWED = {
             "simdfl.learning.poison",
             "simdfl.aggregation",
         ),
-        *("simdfl.plugins.foreign", "simdfl.plugins.registry", "simdfl.releases.old_modules", "simdfl.rng"),
+        *("simdfl.plugins.foreign", "simdfl.plugins.registry", "simdfl.rng"),
         *("numpy", "jax"),
     },
 }
@@ -169,6 +168,21 @@ def test_no_modules_import_each_other_in_a_circle(imports: Imports) -> None:
 def test_the_lab_does_not_import_the_course_that_is_built_on_it(imports: Imports) -> None:
     targets = {target for name in imports if name.startswith("simdfl.lab") for target in imports[name]}
     assert [target for target in targets if target.startswith("simdfl.course")] == []
+
+
+def test_few_modules_know_of_stored_formats(imports: Imports) -> None:
+    readers = {
+        name
+        for name, targets in imports.items()
+        if not name.startswith("simdfl.formats") and any(one.startswith("simdfl.formats") for one in targets)
+    }
+    assert readers == {
+        "simdfl.auditing.certificate",
+        "simdfl.auditing.published",
+        "simdfl.results.export.trained",
+        "simdfl.results.storage.folder_reader",
+        "simdfl.scenario.load",
+    }
 
 
 def test_the_other_packages_can_be_used_alone(imports: Imports) -> None:

@@ -9,7 +9,7 @@ from simdfl.plugins.own_code import PACKAGES
 from tests.support.tiers import TESTS
 
 ROOT = TESTS.parent
-PASS_CODES_ON = {"simdfl/notices.py", "simdfl/protocols/node/actor.py", "simdfl/releases/old_notices.py"}
+PASS_CODES_ON = {"simdfl/notices.py", "simdfl/protocols/node/actor.py"}
 """Modules that make notices with the codes of others."""
 FROM_TABLES = {"simdfl/simulation/build.py": {"unused_accelerator", "devices_differ"}}
 """By module, the codes that stand in a table, and not in the call that makes their notice."""

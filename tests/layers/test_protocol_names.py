@@ -15,7 +15,6 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("simdfl", "topologies", "adversaries", "contracts_model")
 MAY_NAME = (
     "simdfl/plugins/protocols.py",
-    "simdfl/releases/revisions.py",  # which runs of earlier releases were wrong
 )
 GROUPS = {"PROTOCOLS", "GOSSIP_PROTOCOLS", "CHECKED_PROTOCOLS"}
 NAME_OF_PROTOCOL = re.compile(r"""(protocol\.name|\[['"]protocol['"]\]|\.protocol)$""")

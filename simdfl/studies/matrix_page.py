@@ -137,7 +137,7 @@ def markdown(frame: pd.DataFrame, command: str) -> str:
 
 
 def _is_idle(row: pd.Series[Any]) -> bool:
-    """Return whether a row's attack never acted; a table of an earlier release does not tell."""
+    """Return whether a row's attack never acted; a table without that column does not tell."""
     return not row.get("acted", True)
 
 

@@ -5,8 +5,8 @@ It runs in a process of its own, as the sections of a scenario are built only on
 
 import hashlib
 import json
-from inspect import unwrap
 import sys
+from inspect import unwrap
 from pathlib import Path
 
 import numpy as np

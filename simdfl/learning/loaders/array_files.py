@@ -64,13 +64,18 @@ def load_arrays(
     pairings = [pair_arrays(some, features, label) for some in (files, test_files) if some]
     if unused := [str(stored) for pairing in pairings for stored in pairing.unused]:
         notify(f"{WHERE}: the arrays {listed(unused)} are left out.", INPUT_NOTE, WHERE)
-    n_values = sum(_count_values(x) + _count_values(y) for one in pairings for x, y in one.pairs.values())
-    check_values([n_values], f"{WHERE}: the arrays", "give a part of them")
-    parts, *tests = ({part: (_read(x), _read(y)) for part, (x, y) in one.pairs.items()} for one in pairings)
+    parts, *tests = read_pairs(pairings)
     test = tests[0] if tests else None
     dataset = of_pairs(parts, rng, classes, test, test_fraction, "params.test_file")
     _note_sites(pairings[0], test or {})
     return replace(dataset, name="arrays")
+
+
+def read_pairs(pairings: list[Pairing]) -> list[dict[str, tuple[np.ndarray, np.ndarray]]]:
+    """Return the samples and labels of each pairing by their part, unless together they are beyond the limit."""
+    n_values = sum(_count_values(x) + _count_values(y) for one in pairings for x, y in one.pairs.values())
+    check_values([n_values], f"{WHERE}: the arrays", "give a part of them")
+    return [{part: (_read(x), _read(y)) for part, (x, y) in one.pairs.items()} for one in pairings]
 
 
 def _note_sites(pairing: Pairing, tests: dict[str, Any]) -> None:

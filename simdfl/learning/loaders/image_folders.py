@@ -7,7 +7,7 @@ for tables. pandas is imported only when a folder is read.
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -79,7 +79,7 @@ def load_image_folder(
     folders = _folders(file, "file", folder)
     test_folders = {} if test_file is None else _folders(test_file, "test_file", folder)
     check_apart(list(folders.values()), list(test_folders.values()))
-    parts, tests = (_parts(some, roles, class_folders) for some in (folders, test_folders))
+    parts, tests = (read_folders(some, roles, class_folders, read_layout) for some in (folders, test_folders))
     trained, tested = divide(parts, tests, lambda source: source.has_labels(roles))
     sources, owners = [one.part for one in tested], [one.owner for one in tested]
     dataset = make_dataset(trained, sources, roles, rng, classes, test_fraction, "standard", None, owners, size)
@@ -103,14 +103,16 @@ def _folders(given: Any, key: str, data: Path) -> dict[str, NamedFile]:
     return {site: named_folder(name, where, data) for site, name in named.items()}
 
 
-def _parts(folders: Mapping[str, NamedFile], roles: Roles, class_folders: ClassFolders) -> dict[str, Source]:
-    """Return a table for each site and split of some folders."""
+def read_folders(
+    folders: Mapping[str, NamedFile], roles: Roles, class_folders: ClassFolders, lay_out: Callable[..., Layout]
+) -> dict[str, Source]:
+    """Return a table for each site and split of some folders; `lay_out` tells what their paths mean."""
     from simdfl.learning.loaders.frames import joined
 
     parts = {}
     for site, folder in folders.items():
         title, contents = title_of(folder), contents_of(folder)
-        layout = read_layout(list(contents), title, class_folders)
+        layout = lay_out(list(contents), title, class_folders)
         if layout.kind == "shards" and class_folders is not None:
             note_unused("class_folders", f" on {title}, which holds tables")
         used: set[str] = set()

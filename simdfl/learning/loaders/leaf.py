@@ -68,11 +68,16 @@ def load_leaf(
     """
     file, test_file = divide_files(file, test_file)
     check_apart(_found(file, "file", folder), _found(test_file or [], "test_file", folder))
-    users = _read_users(file, "file", folder)
+    users = read_users(file, "file", folder)
     parts = {f" of user {user!r}": pair for user, pair in users.items()}
-    tested = {} if test_file is None else _read_users(test_file, "test_file", folder)
+    tested = {} if test_file is None else read_users(test_file, "test_file", folder)
     tests = {f"_test of user {user!r}": pair for user, pair in tested.items()}
     dataset = from_parts("leaf", parts, tests, rng, classes, test_fraction, list(users), list(tested))
+    return in_shape(dataset, shape)
+
+
+def in_shape(dataset: Dataset, shape: list[int] | None) -> Dataset:
+    """Return a data set whose samples have a shape, if one is given."""
     if shape is None:
         return dataset
     if min(shape, default=0) < 1 or math.prod(shape) != math.prod(dataset.input_shape):
@@ -87,7 +92,7 @@ def _found(files: Files, key: str, folder: Path) -> list[NamedFile]:
     return [named_file(file, f"{WHERE}.params.{key}", folder) for file in listed]
 
 
-def _read_users(files: Files, key: str, folder: Path) -> dict[str, tuple[list[Any], list[Any]]]:
+def read_users(files: Files, key: str, folder: Path) -> dict[str, tuple[list[Any], list[Any]]]:
     """Return samples and labels by user, in the files' order; a user may stand in several."""
     users: dict[str, tuple[list[Any], list[Any]]] = {}
     for file in _found(files, key, folder):

@@ -11,7 +11,14 @@ from simdfl.errors import UserError
 from simdfl.learning.data import IGNORED, Dataset
 from simdfl.learning.loaders.labels import are_ignored, read_labels
 from simdfl.learning.loaders.named_splits import divide, tests_by_site
-from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, split, user_numbers
+from simdfl.learning.loaders.splitting import (
+    WHERE,
+    check_test_labels,
+    hold_out,
+    note_own_test,
+    split,
+    user_numbers,
+)
 from simdfl.notices import notify
 
 PARTS = ("x_train", "y_train", "x_test", "y_test")
@@ -35,19 +42,25 @@ def from_arrays(arrays: Any, where: str = "data", classes: bool = True) -> Datas
     UserError
         That says which array is not so.
     """
+    check_four_arrays(arrays, where)
+    return from_parts("own", {"_train": arrays[:2]}, {"_test": arrays[2:]}, None, classes, None, (), where=where)
+
+
+def check_four_arrays(arrays: Any, where: str) -> None:
+    """Refuse data that are not one array for each of the :data:`PARTS`."""
     if not isinstance(arrays, (tuple, list)) or len(arrays) != len(PARTS):
         got = len(arrays) if isinstance(arrays, (tuple, list)) else f"a {type(arrays).__name__}"
         raise UserError(f"{where}: needs the four arrays ({', '.join(PARTS)}), got {got}; or give {FORMS}")
-    return from_parts("own", {"_train": arrays[:2]}, {"_test": arrays[2:]}, None, classes, None, (), where=where)
 
 
 def is_pairs(data: Any) -> bool:
     """Return whether data are a pair (x, y), or a list or dict of pairs."""
     parts = list(data.values()) if isinstance(data, Mapping) else data
-    return _is_pair(data) or (isinstance(parts, (tuple, list)) and len(parts) > 0 and all(map(_is_pair, parts)))
+    return is_pair(data) or (isinstance(parts, (tuple, list)) and len(parts) > 0 and all(map(is_pair, parts)))
 
 
-def _is_pair(data: Any) -> bool:
+def is_pair(data: Any) -> bool:
+    """Return whether data are one pair (x, y)."""
     if not isinstance(data, (tuple, list)) or len(data) != 2:
         return False
     if hasattr(data[0], "ndim"):
@@ -81,9 +94,9 @@ def of_pairs(
 ) -> Dataset:
     """Return what :func:`from_pairs` does, for a reader that takes test samples under `test_key`."""
     given = tests_by_site(test)
-    if not all(map(_is_pair, given.values())):
+    if not all(map(is_pair, given.values())):
         raise UserError(f"{WHERE}.params.test: must be a pair (x, y), got a {type(test).__name__}")
-    trained, tested = divide({"": data} if _is_pair(data) else data, given)
+    trained, tested = divide({"": data} if is_pair(data) else data, given)
     parts = {_suffix(key): pair for key, pair in trained.items()}
     tests = {"_test" + (_suffix(key) if len(tested) > 1 else ""): pair for key, pair, _ in tested}
     users = [str(key) for key in trained] if len(trained) > 1 else []
@@ -116,7 +129,7 @@ def from_parts(
     where: str = WHERE,
 ) -> Dataset:
     """Return the data set of training parts, each a user's if these are named; without `tests`, hold some out."""
-    x, y, part = _join({**parts, **tests}, where)
+    x, y, part = join_pairs({**parts, **tests}, where)
     has_label = _has_label(y, part, [*parts, *tests], where) if classes else np.ones(len(y), bool)
     trained_rows = has_label[part < len(parts)]
     if not has_label.all():
@@ -127,6 +140,7 @@ def from_parts(
         users = user_numbers([*user_names, *test_user_names], user_names)[part]
     if tests:
         note_own_test(test_fraction)
+        check_test_labels(labels, part >= len(parts))
         kept = None if trained_rows.all() else trained_rows
         return split(name, x, labels, part >= len(parts), users, kept, user_names)
     assert rng is not None
@@ -146,7 +160,7 @@ def _has_label(y: np.ndarray, part: np.ndarray, suffixes: list[str], where: str)
     return ~lacks
 
 
-def _join(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+def join_pairs(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     """Return the samples of all parts, their targets, and the number of the part that each came from."""
     read = {suffix: _read_pair(pair, suffix, where) for suffix, pair in parts.items()}
     first, *others = read

@@ -120,7 +120,7 @@ def windows(tokens: np.ndarray, context: int, stride: int) -> tuple[np.ndarray, 
     return cut[:, :-1].astype(np.float32), cut[:, -1].astype(np.int32)
 
 
-def _as_dataset(
+def text_dataset(
     name: str,
     texts: Mapping[str, bytes],
     rng: np.random.Generator,
@@ -131,6 +131,7 @@ def _as_dataset(
     n_train: int | None,
     n_test: int | None,
 ) -> Dataset:
+    """Return the windows of texts by their sites; the parameters are those of :func:`load_text`."""
     raw = b"".join(texts.values())
     lengths = [len(tokenise(text, tokens, site)[0]) for site, text in texts.items()] if len(texts) > 1 else []
     numbers, n_tokens = tokenise(raw, tokens, next(iter(texts)))
@@ -245,7 +246,7 @@ def load_text(
         If the file cannot be read, lies outside the folder or is too short, or a number is impossible.
     """
     texts = read_texts(file, fields, folder)
-    return _as_dataset("text", texts, rng, tokens, context, stride, test_fraction, n_train, n_test)
+    return text_dataset("text", texts, rng, tokens, context, stride, test_fraction, n_train, n_test)
 
 
 def load_tiny_shakespeare(
@@ -268,7 +269,7 @@ def load_tiny_shakespeare(
     """
     raw = obtain("learning.dataset", SHAKESPEARE, folder, checksum)
     name = name_data("tiny_shakespeare", checksum)
-    return _as_dataset(name, {name: raw}, rng, tokens, context, stride, test_fraction, n_train, n_test)
+    return text_dataset(name, {name: raw}, rng, tokens, context, stride, test_fraction, n_train, n_test)
 
 
 def load_python_reference(
@@ -292,4 +293,4 @@ def load_python_reference(
         raise not_portable("the data set python_reference, which changes with Python,", "give a text file")
     raw = "\n".join(topics[name] for name in sorted(topics)).encode()
     name = "python_reference"
-    return _as_dataset(name, {name: raw}, rng, tokens, context, stride, test_fraction, n_train, n_test)
+    return text_dataset(name, {name: raw}, rng, tokens, context, stride, test_fraction, n_train, n_test)

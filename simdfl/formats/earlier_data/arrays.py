@@ -1,0 +1,69 @@
+"""Arrays, in files or from a user's code, as they were read while the label -100 was a class like any other."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from simdfl.formats.earlier_data.stored import Params, StoredRun, arguments_of, files_of
+from simdfl.formats.revisions import NAMED_SPLITS
+from simdfl.inputs.array_names import pair_arrays
+from simdfl.inputs.named_files import data_folder
+from simdfl.learning.data import Dataset
+from simdfl.learning.loaders.array_files import load_arrays, read_pairs
+from simdfl.learning.loaders.labels import read_labels
+from simdfl.learning.loaders.leaf import in_shape, load_leaf, read_users
+from simdfl.learning.loaders.named_splits import divide_files, tests_by_site
+from simdfl.learning.loaders.own_arrays import check_four_arrays, from_pairs, is_pair, is_pairs, join_pairs
+from simdfl.learning.loaders.splitting import WHERE, hold_out, split, user_numbers
+
+NamedPairs = Sequence[tuple[str, Any]]
+"""Pairs (x, y), each after the name of its user."""
+
+
+def read_array_files(run: StoredRun, params: Params) -> Dataset:
+    """Return the data set ``arrays``."""
+    given = arguments_of(load_arrays, params)
+    files = filter(None, (files_of(given, "file"), files_of(given, "test_file")))
+    parts, *tests = read_pairs([pair_arrays(some, given["features"], given["label"]) for some in files])
+    return _of_sites(run, "arrays", parts, tests[0] if tests else None, given["test_fraction"])
+
+
+def read_leaf_files(run: StoredRun, params: Params) -> Dataset:
+    """Return the data set ``leaf``. Before ``NAMED_SPLITS``, every `file` was trained on."""
+    given = arguments_of(load_leaf, params)
+    file, test_file = given["file"], given["test_file"]
+    if not run.is_before(NAMED_SPLITS):
+        file, test_file = divide_files(file, test_file)
+    trained = list(read_users(file, "file", data_folder()).items())
+    tested = [] if test_file is None else list(read_users(test_file, "test_file", data_folder()).items())
+    dataset = _of_pairs(run, "leaf", trained, tested, given["test_fraction"], has_users=True)
+    return in_shape(dataset, given["shape"])
+
+
+def of_arrays(run: StoredRun, data: Any, params: Params) -> Dataset:
+    """Return the data set of a user's pairs (x, y), or of the four arrays of training and test samples."""
+    if not is_pairs(data):
+        check_four_arrays(data, WHERE)
+        return _of_pairs(run, "own", [("", data[:2])], [("", data[2:])], None, has_users=False)
+    given = arguments_of(from_pairs, params)
+    return _of_sites(run, "own", {"": data} if is_pair(data) else data, given["test"], given["test_fraction"])
+
+
+def _of_sites(run: StoredRun, name: str, parts: Any, test: Any, test_fraction: float | None) -> Dataset:
+    sites, held = run.divide(parts, tests_by_site(test))
+    trained = [(str(site), pair) for site, pair in sites.items()]
+    tested = [(one.owner, one.part) for one in held]
+    return _of_pairs(run, name, trained, tested, test_fraction, has_users=len(trained) > 1)
+
+
+def _of_pairs(
+    run: StoredRun, name: str, trained: NamedPairs, tested: NamedPairs, fraction: float | None, has_users: bool
+) -> Dataset:
+    owners, pairs = zip(*trained, *tested)
+    x, y, part = join_pairs({f" of part {number}": pair for number, pair in enumerate(pairs)}, WHERE)
+    labels = read_labels(y, f"{WHERE}: y", run.classes, keeps_numbers=True)
+    names = owners[: len(trained)] if has_users else ()
+    users = user_numbers(owners, names)[part] if has_users else None
+    is_test = part >= len(trained) if tested else hold_out(run.rng, labels, users, fraction)
+    return split(name, x, labels, is_test, users, None if tested else ~is_test, names)

@@ -1,0 +1,68 @@
+"""From the settings of a run that was stored before ``AS_IN_SCRIPTS`` to its data set."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from typing import Any
+
+from simdfl.errors import reading_data
+from simdfl.formats.earlier_data import arrays, libraries, tables, texts
+from simdfl.formats.earlier_data.stored import KEYS, Params, StoredRun
+from simdfl.formats.revisions import AS_LIBRARIES_DO, AS_YIELDED, IMAGES_AS_STORED
+from simdfl.inputs.loaded_samples import holds_tensors
+from simdfl.inputs.readers import READERS
+from simdfl.learning.data import Dataset
+from simdfl.learning.datasets import DATASETS, as_sites, for_table, in_image_form, read_samples, split_form
+from simdfl.learning.loaders.containers import in_usual_form
+from simdfl.learning.loaders.tables import is_tables
+from simdfl.learning.own_sources import is_own_jax_model
+from simdfl.learning.partitioning.peer_data import count_holders, load_samples, scales_targets, user_column
+from simdfl.plugins.registry import find, is_own
+from simdfl.rng import Rng
+
+FILE_READERS: dict[str, Callable[[StoredRun, Params], Dataset]] = {
+    "table": tables.read_table_files,
+    "image_folder": tables.read_image_folders,
+    "arrays": arrays.read_array_files,
+    "leaf": arrays.read_leaf_files,
+    "text": texts.read_text_files,
+    "tokens": texts.read_token_files,
+}
+"""By the name of the data set. The other shipped data sets have always been read in one way."""
+
+
+@reading_data()
+def load_stored_samples(
+    revision: str, section: Any, n_peers: int, rng: Rng, classes: bool, byzantine: Collection[int]
+) -> Dataset:
+    """Return what :func:`~simdfl.learning.partitioning.peer_data.load_samples` did under a revision."""
+    name, params = section.dataset.name, section.dataset.params
+    if not is_own(name) and name not in FILE_READERS:
+        return load_samples(section, n_peers, rng, classes, byzantine)
+    run = StoredRun(revision, rng.stream("dataset"), classes)
+    found: Any = find("learning.dataset.name", name, DATASETS, ready=object)
+    reader = None if is_own(name) else READERS[name]
+    form, params = (None, params) if run.is_before(IMAGES_AS_STORED) else split_form(found, params, KEYS)
+    user = user_column(section)
+    scale_target = scales_targets(section, classes) and not run.is_before(AS_LIBRARIES_DO)
+    is_jax = is_own_jax_model(section.model.name)  # no function was called to see what it builds
+    is_torch = is_own(section.model.name) and not is_jax
+    are_tensors = False
+    if reader:
+        if reader.has_columns:
+            params = for_table(params, user, scale_target and reader.scales_targets)
+        dataset = FILE_READERS[name](run, params)
+    else:
+        if run.is_before(AS_YIELDED):
+            data, params = libraries.read_samples(run, found, params)
+        else:
+            data, params = read_samples(found, params, run.rng, KEYS, classes, is_torch)
+            are_tensors = holds_tensors(data)
+        data = as_sites(in_usual_form(data), params, count_holders(section, n_peers, byzantine))
+        if is_tables(data):
+            dataset = tables.of_frames(run, data, for_table(params, user, scale_target))
+        else:
+            dataset = data if isinstance(data, Dataset) else arrays.of_arrays(run, data, params)
+    dataset = in_image_form(dataset, form, reader, KEYS, is_jax, is_torch, are_tensors)
+    return replace(dataset, numbering=None)  # classes never got the numbers of their source back

@@ -35,10 +35,10 @@ def read_token_files(run: StoredRun, params: Params) -> Dataset:
     given = arguments_of(load_tokens, params)
     if given["file"] is None or not run.is_before(NAMED_SPLITS):
         return load_tokens(run.rng, data_folder(), **given)
-    files, sites = _renamed(run, files_of(given, "file"))
+    given["file"], sites = _renamed(run, files_of(given, "file"))
     if run.is_before(AS_LIBRARIES_DO):
-        files, given["fields"] = {key: _as_prose(file) for key, file in files.items()}, None
-    return _with_sites(load_tokens(run.rng, data_folder(), **given | {"file": files}), sites)
+        given.update(file={key: _as_prose(file) for key, file in given["file"].items()}, fields=None)
+    return _with_sites(load_tokens(run.rng, data_folder(), **given), sites)
 
 
 def _renamed(run: StoredRun, files: Mapping[str, NamedFile]) -> tuple[dict[str, Any], list[str]]:

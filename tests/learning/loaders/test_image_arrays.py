@@ -15,7 +15,6 @@ from scipy.io import savemat
 from simdfl.errors import UserError
 from simdfl.learning.models import MODELS
 from simdfl.learning.poison import Stamp
-from simdfl.releases.revisions import FAIR_COMPARISONS, following
 from tests.learning.loaders.image_files import encoded, load, picture, scenario_of
 
 BYTES = np.stack([picture(20 * number, (3, 6, 8)) for number in range(8)])
@@ -72,11 +71,6 @@ def test_rows_of_numbers_are_never_scaled():
     assert said.keys() == {"bytes_unscaled", "unused_parameter"}
     with pytest.raises(UserError, match=r"divide_by: got 0"):
         load(four(BYTES), divide_by=0)
-
-
-def test_a_stored_run_of_an_earlier_revision_gets_its_arrays_as_they_were():
-    with following(FAIR_COMPARISONS):
-        assert np.array_equal(load(four(BYTES))[0].x_train, BYTES[:6])
 
 
 def test_a_jax_model_of_one_s_own_gets_the_arrays_that_it_was_written_for():

@@ -4,7 +4,6 @@ import numpy as np
 import pytest
 
 from simdfl.errors import UserError
-from simdfl.releases.revisions import AS_IN_TORCH, following
 from simdfl.scenario.from_python import load_given
 from tests.learning.loaders.image_files import encoded, load, picture, shades, write_images
 
@@ -171,8 +170,6 @@ def test_too_large_an_image_is_refused_with_its_size_and_the_limit(tmp_path, mon
         load(write_images(tmp_path, "x", "y", each=2))
 
 
-def test_an_earlier_run_is_rebuilt_with_its_splits_pooled(tmp_path):
+def test_metadata_of_two_splits_train_only_on_one(tmp_path):
     listed_in(write_images(tmp_path, "train", "test"), "train", "test")
-    with following(AS_IN_TORCH):
-        assert len(load(tmp_path)[0].x_train) == 5
     assert len(load(tmp_path)[0].x_train) == 3

@@ -8,7 +8,6 @@ from simdfl.errors import UserError
 from simdfl.learning.models import logistic
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
-from simdfl.releases.revisions import PROGRESS, following
 from simdfl.results.text.data_sheet import overview_sheet
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
@@ -73,11 +72,9 @@ def test_labels_that_are_renumbered_are_shown(labels, model):
 
 
 @pytest.mark.extended
-def test_a_class_label_keeps_its_absent_classes_except_in_a_stored_run():
+def test_a_class_label_keeps_its_absent_classes():
     data, _, model, _ = task(class_label([0, 2, 3]), model="logistic")
     assert (model.n_classes, set(data.y_train), data.class_names) == (5, {0, 2, 3}, tuple("vwxyz"))
-    with following(PROGRESS):
-        assert set(task(class_label([0, 2, 3]), model="logistic")[0].y_train) == {0, 1, 2}
     narrow, *_, said = task(class_label([0, 2, 3]), model={"name": own_model, "params": {"width": 3}})
     assert "labels_numbered" in said
     assert "Classes: v, x, y. Labels renumbered: 0 → 0, 2 → 1, 3 → 2." in shown(narrow)
@@ -92,8 +89,6 @@ def test_samples_with_the_ignored_label_are_left_out(dataset):
     assert (data.n_classes, data.n_train + len(data.y_test)) == (3, 45)
     assert data.y_train.tolist() == Y[: len(data.trained_rows)][data.trained_rows].tolist()
     assert "unlabelled_rows" in said
-    with following(PROGRESS):
-        assert task(dataset, model="logistic")[0].n_classes == 4
 
 
 def test_minus_100_is_a_target_of_a_regression_and_no_test_set():
@@ -126,8 +121,6 @@ def test_dates_are_features_only_on_request(zone):
     assert (data.feature_names, data.input_shape, "when" in said["masks_or_dates"]) == (("a", "b"), (2,), True)
     assert task({"name": rows, "params": {"features": ["a", "when"]}})[0].feature_names == ("a", "when")
     assert "masks_or_dates" in task(rows[["when", "label"]])[3]
-    with following(PROGRESS):
-        assert task(rows)[0].input_shape == (3,)
 
 
 @pytest.mark.parametrize("form", [lambda days: days.date, lambda days: days.to_period("D")])

@@ -21,7 +21,6 @@ from simdfl.learning.loaders import frames
 from simdfl.learning.task import load_task
 from simdfl.network.latency_tables import read_latencies
 from simdfl.notices import collecting
-from simdfl.releases.revisions import FIRST, following
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
 
@@ -180,8 +179,6 @@ def test_a_row_counter_is_no_feature_unless_it_is_chosen(name, values):
     data, said = load(saved("t.csv", TABLE.assign(**{name: values})))
     assert (data.merkle_root(), repr(name) in said) == (root(TABLE), True)
     assert load("t.csv", features=["a", "b", name])[0].input_shape == (3,)
-    with following(FIRST):
-        assert load("t.csv")[0].input_shape == (3,)
 
 
 def test_whole_measurements_are_features_even_if_they_are_sorted():
@@ -207,8 +204,6 @@ def test_a_first_row_whose_words_recur_is_a_sample():
     assert len(load(saved("named.csv", ("hue,size,deed\n" + rows) * 2), label=-1)[0].trained_rows) == 22
     assert len(load(saved("t.csv", rows), label=-1)[0].trained_rows) == 11
     assert len(load("t.csv", label=-1, header=True)[0].trained_rows) == 10
-    with following(FIRST):
-        assert len(load("t.csv", label=-1)[0].trained_rows) == 10
 
 
 @pytest.mark.parametrize("respell", [lambda text: text + ".", str.upper])
@@ -216,8 +211,6 @@ def test_a_test_file_may_spell_labels_and_categories_otherwise(respell):
     table = TABLE.assign(hue=["red", "red", "blue", "blue"] * 10)
     saved("other.csv", table.assign(label=table.label.map(respell), hue=table.hue.map(respell)))
     assert root(saved("t.csv", table), test_file="other.csv") == root("t.csv", test_file="t.csv")
-    with following(FIRST):
-        assert load("t.csv", test_file="other.csv")[0].n_classes == 4
 
 
 def test_spellings_that_one_table_tells_apart_stay_different():
@@ -244,10 +237,8 @@ def test_targets_are_standardised_by_the_training_rows():
     np.testing.assert_allclose(data.in_own_unit(data.y_test), y[~rows], rtol=1e-5)
 
 
-def test_targets_stay_as_they_are_on_request_and_in_earlier_runs():
+def test_targets_stay_as_they_are_on_request():
     kept = [load(PRICES, REGRESSION, scale="none"), load(PRICES, REGRESSION, scale_target=False)]
-    with following(FIRST):
-        kept.append(load(PRICES, REGRESSION))
     assert all(data.y_train.min() > 1000 for data, _ in kept)
     assert set(load(TABLE.assign(label=Y), {"learning.loss": "multi_label"})[0].y_train) == {0, 1}
 
@@ -389,8 +380,6 @@ def test_a_language_model_gets_the_texts_of_records(record, text):
     assert (trained_text(data).startswith(f"{text}\n\n" * 15), said) == (True, "")
     same, _ = load("text", LANGUAGE, file=saved("t.parquet", pd.DataFrame([record] * 20).to_parquet()), context=4)
     assert same.merkle_root() == data.merkle_root()
-    with following(FIRST):
-        assert trained_text(load("text", LANGUAGE, file="t.jsonl", context=4)[0]).startswith('{"')
 
 
 def test_a_record_without_text_is_left_out_and_records_with_labels_are_a_table():

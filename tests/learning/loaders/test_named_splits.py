@@ -16,7 +16,6 @@ from simdfl.inputs.sites import by_site
 from simdfl.learning.loaders.named_splits import divide
 from simdfl.learning.partitioning.peer_data import load_data
 from simdfl.notices import collecting
-from simdfl.releases.revisions import AS_LIBRARIES_DO, corrections_since, following
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
 
@@ -191,7 +190,6 @@ def test_every_form_of_data_follows_the_rule(form):
     data, scenario = load(FORMS[form]())
     assert (data.user_names, scenario.peers.count) == (("east", "west"), 2)
     assert (np.bincount(data.users).tolist(), np.bincount(data.test_users).tolist()) == ([10, 12], [4, 6])
-    assert any("never trained on" in one.what for one in corrections_since("0.5.0", scenario))
 
 
 @pytest.mark.parametrize("form", ["files", "tables"])
@@ -220,12 +218,6 @@ def test_a_test_file_that_the_pattern_of_the_sites_matches_too_is_refused():
     files = [saved(f"{name}.csv", table(10)) for name in "abc"]
     with pytest.raises(UserError, match=r"c\.csv"):
         load({"name": "table", "params": {"file": "*.csv", "test_file": files[2]}})
-
-
-def test_a_stored_run_is_rebuilt_with_the_sites_that_its_revision_saw():
-    files = [saved(f"{name}.csv", table(10)) for name in ("a", "a_test", "b", "b_test")]
-    with following(AS_LIBRARIES_DO):
-        assert load(files)[0].user_names == ("a", "a_test", "b", "b_test")
 
 
 @pytest.mark.slow

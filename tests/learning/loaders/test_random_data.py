@@ -12,7 +12,6 @@ from PIL import Image
 from simdfl.errors import UserError
 from simdfl.learning.datasets import load_dataset
 from simdfl.notices import collecting
-from simdfl.releases.revisions import AS_IN_TORCH, following
 from simdfl.rng import Rng
 from tests.learning.loaders.image_files import load, scenario_of
 
@@ -141,13 +140,6 @@ def test_a_function_draws_by_the_runs_seed(make):
 def test_a_function_gets_its_stream_from_the_beginning():
     data = of_function(lambda rng: (rng.random((8, 2)), np.arange(8) % 2) * 2)
     assert np.allclose(data.x_train, Rng(1).stream("dataset").random((8, 2)))
-
-
-def test_an_earlier_run_is_rebuilt_with_torchs_seed_0():
-    with following(AS_IN_TORCH):
-        data = of_function(lambda: {"train": Drawing(DRAWS["torch"]), "test": Drawing(DRAWS["torch"])})
-    torch.manual_seed(0)
-    assert draws_of(data) == [torch.rand(()).item() for _ in range(8)] * 2
 
 
 def test_a_tuple_of_loaders_for_each_client_is_a_site_with_its_test_set():

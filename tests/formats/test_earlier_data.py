@@ -1,0 +1,284 @@
+"""Tables, arrays and texts are read as the revision of a stored run read them, and otherwise from the next on."""
+
+import gzip
+import io
+import json
+
+import numpy as np
+import pandas as pd
+import pytest
+
+from simdfl import REVISION
+from simdfl.errors import UserError
+from simdfl.formats.earlier_data import data_reader
+from simdfl.formats.revisions import AS_IN_SCRIPTS, AS_LIBRARIES_DO, FIRST, NAMED_SPLITS, PROGRESS, REVISIONS
+from simdfl.inputs.named_files import data_folder
+from simdfl.learning.models import logistic
+from simdfl.learning.partitioning.peer_data import load_samples
+from simdfl.learning.task import load_task
+from simdfl.notices import collecting
+from simdfl.rng import Rng
+from tests.formats.earlier_samples import X, around, read, saved, section_of, table
+from tests.support.tiny_bases import byte_tokenizer
+
+Y = np.resize([0, 1, -100, 2], 40)
+WORDS = "red,big,keep\n" + "blue,big,sell\nred,tiny,keep\n" * 5
+
+
+@pytest.fixture(autouse=True)
+def _own_data_folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("SIMDFL_DATA", str(tmp_path))
+
+
+def leaf(name):
+    users = {user: {"x": X[:8].tolist(), "y": Y[:8].tolist()} for user in ("u", "v")}
+    return saved(name, json.dumps({"user_data": users}))
+
+
+def npz(name):
+    content = io.BytesIO()
+    np.savez(content, x=X, y=Y)
+    return saved(name, content.getvalue())
+
+
+def of_reader(name):
+    """Return the parameters that a reader of text needs beside its files."""
+    if name == "text":
+        return {"context": 4}
+    pytest.importorskip("tokenizers")
+    saved("base/tokenizer.json", json.dumps(byte_tokenizer()))
+    return {"context": 4, "tokenizer": str(data_folder() / "base")}
+
+
+def trained_text(data):
+    return data.vocabulary.decode(data.x_train.astype(int).ravel().tolist())
+
+
+def test_a_run_of_today_is_read_by_todays_readers():
+    assert data_reader(REVISION) is data_reader(AS_IN_SCRIPTS) is load_samples
+
+
+@pytest.mark.parametrize("revision", REVISIONS)
+def test_data_that_no_change_concerns_are_the_same_under_every_revision(revision):
+    sites = [saved(f"{site}.csv", table()) for site in ("bern", "chur")]
+    by_column = {"partition": {"name": "column", "params": {"column": "town"}}}
+    for name, learning, params in [
+        ("digits", None, {}),
+        ("table", None, {"file": sites, "ignore": "a", "scale": "min_max", "test_fraction": 0.4}),
+        ("table", None, {"file": sites, "test_file": {"chur": saved("held.csv", table())}}),
+        ("table", by_column, {"file": saved("towns.csv", table(town=np.resize(list("pqr"), 40)))}),
+        (table(town=np.resize(list("pqr"), 40)), by_column, {}),
+        ([(X, Y % 2)] * 3, None, {"test_fraction": 0.4}),
+        ({"bern": (X, Y % 2), "chur": (X, Y % 2)}, None, {"test": {"chur": (X, Y % 2)}}),
+        ([table(), table()], None, {}),
+        ([table(), table()], None, {"n_peers": 2}),
+        (lambda rng, width: (rng.random((40, width)), Y % 2), None, {"width": 3}),
+    ]:
+        then, now = (read(one, name, learning, **params) for one in (revision, REVISION))
+        assert (then.name, then.merkle_root(), then.user_names) == (now.name, now.merkle_root(), now.user_names)
+        for field in ("users", "test_users", "trained_rows"):
+            assert np.array_equal(getattr(then, field), getattr(now, field))
+
+
+@pytest.mark.parametrize(
+    ("name", "params"), [("table", {"file": []}), ("text", {"file": []}), ("table", {}), (lambda: 3, {})]
+)
+def test_settings_that_name_no_data_are_refused(name, params):
+    with pytest.raises(UserError):
+        read(FIRST, name, **params)
+
+
+# ---- before AS_LIBRARIES_DO
+
+
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [
+        ("n", range(1, 41)),
+        ("n", range(900, 500, -10)),
+        ("n", np.random.default_rng(0).permutation(50)[:40]),
+        ("Person ID", np.arange(40) ** 2),
+    ],
+)
+def test_a_row_counter_was_a_feature(name, values):
+    then, since = around(AS_LIBRARIES_DO, "table", file=saved("t.csv", table(**{name: values})))
+    assert (then.feature_names, since.feature_names) == (("a", "b", name), ("a", "b"))
+
+
+def test_a_column_called_id_never_was():
+    assert read(FIRST, table(id=range(40))).feature_names == ("a", "b")
+
+
+def test_a_first_row_of_words_was_the_header():
+    then, since = around(AS_LIBRARIES_DO, "table", file=saved("t.csv", WORDS), label=-1)
+    assert (len(then.trained_rows), len(since.trained_rows)) == (10, 11)
+    assert len(read(FIRST, "table", file="t.csv", label=-1, header=False).trained_rows) == 11
+    numbers = saved("numbers.csv", table().to_csv(index=False, header=False))
+    assert len(read(FIRST, "table", file=numbers, label=-1).trained_rows) == 40
+
+
+@pytest.mark.parametrize("respell", [lambda text: text + ".", str.upper])
+def test_each_spelling_was_a_value(respell):
+    other = saved("other.csv", table([respell("high"), respell("low")]))
+    then, since = around(AS_LIBRARIES_DO, "table", file=saved("t.csv", table()), test_file=other)
+    assert (then.n_classes, since.n_classes) == (4, 2)
+
+
+@pytest.mark.parametrize("data", [(table([0, 1]), table([2, 3])), (X, Y % 2, X, Y % 2 + 2)])
+def test_test_labels_did_not_have_to_be_trained_on(data):
+    assert set(read(FIRST, data).y_test) == {2, 3}
+
+
+def test_json_lines_were_separated_text():
+    lines = table(hue=np.resize(list("rgb"), 40))[["hue", "label"]]
+    file = saved("t.jsonl", lines.to_json(orient="records", lines=True))
+    then, since = around(AS_LIBRARIES_DO, "table", file=file, label=-1)
+    assert (then.class_names[0], since.class_names[0]) == ('label:"high"}', "high")
+
+
+def test_a_file_that_is_cut_within_a_character_was_windows_1252():
+    file = saved("t.csv", table(["äö", "üé"]).to_csv(index=False).encode()[:-2])
+    assert "Ã¤Ã¶" in read(FIRST, "table", file=file).class_names
+    with pytest.raises(UserError, match="cut short"):
+        read(AS_LIBRARIES_DO, "table", file=file)
+
+
+def test_the_index_in_a_parquet_file_was_a_feature():
+    file = saved("t.parquet", table(key=X[::-1, 0]).set_index("key").to_parquet())
+    then, since = around(AS_LIBRARIES_DO, "table", file=file)
+    assert (then.feature_names, since.feature_names) == (("a", "b", "key"), ("a", "b"))
+
+
+def test_the_names_of_classes_in_an_arrow_table_were_not_read():
+    import pyarrow as pa
+
+    features = {"label": {"_type": "ClassLabel", "names": ["z", "y"]}}
+    metadata = {"huggingface": json.dumps({"info": {"features": features}})}
+    then, since = around(AS_LIBRARIES_DO, pa.table(table([0, 1])).replace_schema_metadata(metadata))
+    assert (then.class_names, since.class_names) == (("0", "1"), ("z", "y"))
+
+
+@pytest.mark.parametrize("is_file", [True, False])
+def test_targets_stayed_as_they_are(is_file):
+    prices = table(300_000 + X @ [50_000, 20_000])
+    name, params = ("table", {"file": saved("t.csv", prices)}) if is_file else (prices, {})
+    then, since = around(AS_LIBRARIES_DO, name, {"loss": "squared_error"}, **params)
+    assert (then.target_scale, then.y_train.min() > 1000) == (None, True)
+    assert since.in_own_unit(since.y_train) == pytest.approx(then.y_train)
+    assert since.y_train.max() < 10
+
+
+@pytest.mark.parametrize("name", ["text", "tokens"])
+def test_records_were_prose(name):
+    then, since = around(
+        AS_LIBRARIES_DO, name, file=saved("t.jsonl", '{"text": "abc"}\n' * 40), **of_reader(name)
+    )
+    assert (trained_text(then)[:8], trained_text(since)[:8]) == ('{"text":', "abc\n\nabc")
+
+
+def test_a_packed_text_was_not_unpacked():
+    file = saved("t.txt.gz", gzip.compress(str(X.tolist()).encode()))
+    then, since = around(AS_LIBRARIES_DO, "text", file=file, tokens="bytes", context=4)
+    assert (then.x_train[0, 0], since.x_train[0, 0]) == (0x1F, ord("["))
+
+
+# ---- before NAMED_SPLITS
+
+SITES = ("a", "a_test", "b", "b_test")
+
+
+@pytest.mark.parametrize("name", ["table", "text", "tokens"])
+def test_a_file_with_the_word_test_was_a_site(name):
+    files = [saved(f"{site}.{'csv' if name == 'table' else 'txt'}", table()) for site in SITES]
+    then, since = around(NAMED_SPLITS, name, file=files, **({} if name == "table" else of_reader(name)))
+    assert (then.user_names, since.user_names) == (SITES, ("a", "b"))
+
+
+@pytest.mark.parametrize("part", [table(), (X, Y % 2)])
+def test_a_key_with_the_word_test_was_a_site(part):
+    then, since = around(NAMED_SPLITS, dict.fromkeys(SITES, part))
+    assert (then.user_names, since.user_names) == (SITES, ("a", "b"))
+
+
+def test_every_file_of_leaf_was_trained_on():
+    then, since = around(NAMED_SPLITS, "leaf", file=[leaf("train.json"), leaf("test.json")], shape=[2, 1])
+    assert (len(then.trained_rows), since.n_train, then.input_shape) == (32, 16, (2, 1))
+
+
+@pytest.mark.parametrize("name", ["table", "text"])
+def test_whole_names_gave_roles(name):
+    def read_sites(*sites):
+        ending, params = ("csv", {}) if name == "table" else ("txt", {"context": 4})
+        files = {site: saved(f"{site}.{ending}", table()[: 10 * len(site)]) for site in sites}
+        data = read(AS_LIBRARIES_DO, name, file=files, **params)
+        return data.merkle_root(), data.user_names
+
+    assert read_sites("Train", "val", "test", "extra") == read_sites("train", "test")
+    assert read_sites("bern", "chur", "dev")[1] == ("bern", "chur")
+    assert read_sites("test") == read_sites("bern")
+
+
+def test_a_test_table_with_an_empty_feature_was_passed_over():
+    splits = {"train": table(), "test": table().assign(a=np.nan), "val": table()[:10]}
+    then, since = around(NAMED_SPLITS, splits)
+    assert (len(then.y_test), len(since.y_test)) == (10, 40)
+
+
+def test_a_test_file_could_be_among_the_training_files():
+    files = [saved(f"{site}.csv", table()) for site in "abc"]
+    assert read(AS_LIBRARIES_DO, "table", file=files, test_file=files[2]).n_train == 120
+
+
+# ---- before AS_IN_SCRIPTS
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        lambda: ((X, Y), {}),
+        lambda: ((X[:20], Y[:20], X[20:], Y[20:]), {}),
+        lambda: (table(Y), {}),
+        lambda: ("table", {"file": saved("t.csv", table(Y))}),
+        lambda: ("arrays", {"file": npz("t.npz"), "test_file": npz("held.npz")}),
+        lambda: ("leaf", {"file": leaf("t.json")}),
+    ],
+)
+def test_the_label_minus_100_was_a_class(source):
+    name, params = source()
+    then, since = around(AS_IN_SCRIPTS, name, **params)
+    assert (then.class_names, since.n_classes) == (("-100", "0", "1", "2"), 3)
+
+
+def own_model(input_shape, n_classes):
+    return logistic(input_shape, n_classes)
+
+
+def class_label():
+    datasets = pytest.importorskip("datasets")
+    rows = datasets.Dataset.from_pandas(table([1, 2, 4]))
+    return rows.cast_column("label", datasets.ClassLabel(names=list("vwxyz")))
+
+
+@pytest.mark.parametrize(
+    ("source", "model"),
+    [(lambda: table([1, 2, 4]), own_model), pytest.param(class_label, "logistic", marks=pytest.mark.extended)],
+)
+def test_numbered_classes_were_renumbered_for_every_model(source, model):
+    section = section_of(source(), {}, {"model": model})
+    with collecting():
+        then, since = (load_task(section, 2, Rng(0), read=data_reader(one)) for one in (PROGRESS, AS_IN_SCRIPTS))
+    assert (set(then[0].y_train), then[2].n_classes) == ({0, 1, 2}, 3)
+    assert (set(since[0].y_train), since[2].n_classes) == ({1, 2, 4}, 5)
+
+
+@pytest.mark.parametrize("zone", [None, "Europe/Zurich"])
+def test_dates_were_features(zone):
+    then, since = around(
+        AS_IN_SCRIPTS, table(when=pd.to_datetime(np.arange(40) ** 2, unit="D").tz_localize(zone))
+    )
+    assert (then.input_shape, since.input_shape) == ((3,), (2,))
+
+
+def test_masks_were_features():
+    then, since = around(AS_IN_SCRIPTS, pd.DataFrame({"ids": list(X), "mask": list(X > 0), "label": Y % 2}))
+    assert (then.feature_names, since.feature_names) == (("ids", "mask"), ("ids",))

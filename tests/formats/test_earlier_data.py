@@ -143,6 +143,11 @@ def test_a_file_that_is_cut_within_a_character_was_windows_1252():
         read(AS_LIBRARIES_DO, "table", file=file)
 
 
+def test_a_stated_encoding_held():
+    file = saved("t.csv", table(["да", "нет"]).to_csv(index=False).encode("koi8-r"))
+    assert read(FIRST, "table", file=file, encoding="koi8-r").class_names == ("да", "нет")
+
+
 def test_the_index_in_a_parquet_file_was_a_feature():
     file = saved("t.parquet", table(key=X[::-1, 0]).set_index("key").to_parquet())
     then, since = around(AS_LIBRARIES_DO, "table", file=file)
@@ -198,6 +203,12 @@ def test_a_file_with_the_word_test_was_a_site(name):
 def test_a_key_with_the_word_test_was_a_site(part):
     then, since = around(NAMED_SPLITS, dict.fromkeys(SITES, part))
     assert (then.user_names, since.user_names) == (SITES, ("a", "b"))
+
+
+@pytest.mark.parametrize("name", ["text", "tokens"])
+def test_the_stated_field_was_the_text(name):
+    file = saved("t.jsonl", '{"text": "abc", "title": "xyz"}\n' * 40)
+    assert trained_text(read(AS_LIBRARIES_DO, name, file=file, fields="title", **of_reader(name)))[:3] == "xyz"
 
 
 def test_every_file_of_leaf_was_trained_on():

@@ -77,6 +77,25 @@ def test_the_mode_that_a_column_states_was_not_read(transform):
     assert (then.input_shape, since.input_shape) == ((6, 5, 3), (6, 5, 4))
 
 
+def test_targets_that_are_images_were_grey_or_rgb():
+    frame = pd.DataFrame({"image": PICTURES, "label": [Image.new("I", (5, 6), 51)] * 8})
+    assert np.allclose(read(before(AS_YIELDED), frame, {"loss": "absolute_error"}).y_train, 0.2)
+
+
+def test_the_targets_in_a_folder_were_never_scaled():
+    names = [name.removeprefix("pets/") for name in folder_of("x", "y")]
+    saved("pets/metadata.csv", pd.DataFrame({"file_name": names, "label": [10.5, 20.5, 30.5, 40.5]}))
+    assert read(AS_YIELDED, "image_folder", {"loss": "squared_error"}, file="pets").y_train.min() > 10
+
+
+@pytest.mark.extended
+def test_images_that_a_table_knows_by_their_paths_were_read(tmp_path):
+    datasets = pytest.importorskip("datasets")
+    rows = datasets.Dataset.from_dict({"image": [str(tmp_path / name) for name in folder_of("x", "y")]})
+    rows = rows.add_column("label", [0, 1, 0, 1]).cast_column("image", datasets.Image())
+    assert read(IMAGES_AS_STORED, rows).input_shape == (6, 5, 3)
+
+
 def test_the_splits_that_one_table_lists_were_pooled():
     names = [name.removeprefix("pets/") for name in folder_of("train/x", "train/y", "test/x", "test/y")]
     saved("pets/metadata.csv", pd.DataFrame({"file_name": names, "label": LABELS}))

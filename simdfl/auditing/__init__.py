@@ -6,5 +6,6 @@ settings of a manifest mean, and the arithmetic of learning.
 
 Read :mod:`~simdfl.auditing.inspection` first: it is the audit from its first file to its last finding.
 
-It may import ``aggregation``, ``chain``, ``crypto``, ``formats``, ``learning``, ``scenario`` and the bottom layer.
+It may import ``aggregation``, ``chain``, ``crypto``, ``formats``, ``learning``, ``scenario`` and the bottom
+layer.
 """

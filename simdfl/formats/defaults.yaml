@@ -205,7 +205,10 @@ parameters:
     python_reference: {tokens: characters, context: 64, test_fraction: 0.1}
     text: {tokens: characters, context: 64, test_fraction: 0.1}
     tokens: {context: 64, test_fraction: 0.1, bos: false}
-    table: {scale: standard}
+    table: {scale: standard, test_fraction: 0.2}
+    arrays: {test_fraction: 0.2}
+    leaf: {test_fraction: 0.2}
+    image_folder: {test_fraction: 0.2}
   partition:
     dirichlet: {alpha: 0.5, min_samples: 0, capped: false}
     classes: {per_peer: 2, assignment: balanced}

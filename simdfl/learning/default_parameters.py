@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from simdfl.inputs.readers import READERS
 from simdfl.learning.augmentation import AUGMENTATIONS
 from simdfl.learning.datasets import DATASETS
+from simdfl.learning.loaders.splitting import TEST_FRACTION
 from simdfl.learning.losses import LOSS_MAKERS
 from simdfl.learning.models import MODELS
 from simdfl.learning.optimisation.compression import COMPRESSIONS
@@ -49,3 +51,7 @@ def add_default_parameters(learning: dict[str, Any]) -> None:
         section = value_at(learning, key.split("."))
         if section is not None and section["name"] in registry:
             section["params"] = default_parameters(registry[section["name"]]) | section["params"]
+    data = learning["dataset"]
+    draws_test_set = data["name"] in READERS and not data["params"].get("test_file")
+    if draws_test_set and data["params"].get("test_fraction") is None:
+        data["params"]["test_fraction"] = TEST_FRACTION

@@ -510,8 +510,8 @@ def test_different_training_data_on_the_auditors_machine_are_no_violation(
 def test_the_audit_refuses_a_run_of_an_unknown_protocol_revision(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A manifest lists only what differs from that revision's defaults, so its settings are unknown."""
-    monkeypatch.setattr(manifest, "RULES", "0.0.1")
+    """Its contracts and draws are unknown."""
+    monkeypatch.setattr(manifest, "REVISION", "0.0.1")
     folder = publish(tmp_path / "run", build_run("protocol.steps=1").run())
     monkeypatch.undo()
     outcome = audit(folder)

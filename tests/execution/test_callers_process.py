@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pickle
 import subprocess
 import sys
 from pathlib import Path
@@ -14,7 +13,6 @@ from simdfl.errors import UserError
 from simdfl.plugins.registry import find
 from simdfl.protocols.fedbuff import FedBuff
 from simdfl.scenario.from_python import load_given
-from simdfl.scenario.sections import Output
 from simdfl.simulation import build
 from tests.execution.sweeping import ROOT, environment
 
@@ -90,12 +88,6 @@ def test_the_figures_find_their_scenarios_from_any_folder():
 
     assert defences.SCENARIO.is_file()
     assert defences_cifar10.SCENARIO.is_file()
-
-
-def test_a_section_that_was_pickled_before_a_key_existed_gets_its_default():
-    old = Output(perfetto=True)
-    del vars(old)["leakage_images"]
-    assert pickle.loads(pickle.dumps(old)) == Output(perfetto=True)
 
 
 def sampled(protocol, changes=None):

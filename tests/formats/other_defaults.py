@@ -15,6 +15,7 @@ import simdfl
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.provided import Provided
 from simdfl.learning.default_parameters import REGISTRIES, default_parameters
+from simdfl.learning.loaders import splitting
 from simdfl.results.export.trained import has_chain, open_trained
 from simdfl.scenario import Scenario, contract_terms, loads
 from simdfl.scenario.applicability import _walk
@@ -62,6 +63,7 @@ def change_defaults():
         function = REGISTRIES[section][name]
         unwrap(function).__kwdefaults__ |= changes
         assert changes.keys() <= default_parameters(function).keys()
+    splitting.TEST_FRACTION = 0.4
     contract_terms.USUAL_S["commit_s"] = contract_terms.USUAL_WITH_SUM_S["commit_s"] = 77
 
 

@@ -13,9 +13,7 @@ from simdfl.plugins.protocols import SHIPPED
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("simdfl", "topologies", "adversaries", "contracts_model")
-MAY_NAME = (
-    "simdfl/plugins/protocols.py",
-)
+MAY_NAME = ("simdfl/plugins/protocols.py",)
 GROUPS = {"PROTOCOLS", "GOSSIP_PROTOCOLS", "CHECKED_PROTOCOLS"}
 NAME_OF_PROTOCOL = re.compile(r"""(protocol\.name|\[['"]protocol['"]\]|\.protocol)$""")
 IN_SCRIPT = re.compile(

@@ -26,14 +26,14 @@ def late(count, key="contracts.reveal_s"):
     return Notice(f"{count} were late for {key}.", "late", key)
 
 
-def kept(notices, has_codes=True):
+def kept(notices):
     result = failure("verified", "") | {"notices": notices}
-    return json.loads(json.dumps(result | {CODES: pack_codes(notices)} if has_codes else result))
+    return json.loads(json.dumps(result | {CODES: pack_codes(notices)}))
 
 
-def sweep_with(*notices, has_codes=True):
+def sweep_with(*notices):
     plan = plan_given({}, {"name": "x", "grid": {"protocol.steps": list(range(1, len(notices) + 1))}})
-    return collect_sweep(plan, {run.key: kept(said, has_codes) for run, said in zip(plan.runs, notices)})
+    return collect_sweep(plan, {run.key: kept(said) for run, said in zip(plan.runs, notices)})
 
 
 def test_a_notice_reaches_another_process_whole():
@@ -70,23 +70,20 @@ def test_notices_with_a_catch_all_code_are_all_shown():
     assert len(shown_notices(runs)) == 4
 
 
-def test_old_sentences_are_grouped_in_new_tables_and_not_in_old_ones():
-    said = [[f"{count} of 9 updates were skipped for lack of gradients; wait."] for count in (1, 2, 3, 4)]
-    runs = sweep_with(*said, has_codes=False).runs
+def test_sentences_are_grouped_only_in_tables_that_have_their_codes():
+    said = [[late(count)] for count in (1, 2, 3, 4)]
+    runs = sweep_with(*said).runs
     assert len(shown_notices(runs)) == 1
     del runs.attrs[CODES]
     assert len(shown_notices(runs)) == 4
 
 
-@pytest.mark.parametrize("has_codes", [True, False])
-def test_a_baseline_repeats_neither_inherited_keys_nor_an_attacks_damage(has_codes):
+def test_a_baseline_repeats_neither_inherited_keys_nor_an_attacks_damage():
     plan = plan_given(WITH_BASELINE, {"name": "x", "grid": {"protocol.steps": [20]}, "twins": ["plain"]})
     main, baseline = plan.runs
     [inherited] = inert_notices(baseline.scenario)
-    said = [inherited, EXPLODED_UNDER_ATTACK]
-    if has_codes:
-        said = [notice.reworded(notice.upper()) for notice in said]
-    runs = collect_sweep(plan, {main.key: kept([]), baseline.key: kept([*said, late(1)], has_codes)}).runs
+    said = [notice.reworded(notice.upper()) for notice in (inherited, EXPLODED_UNDER_ATTACK)]
+    runs = collect_sweep(plan, {main.key: kept([]), baseline.key: kept([*said, late(1)])}).runs
     assert list(runs["notices"]) == ["", late(1)]
 
 

@@ -13,13 +13,22 @@ import pyarrow as pa
 from pyarrow import parquet
 
 from simdfl.errors import SimdflError, UserError, on_one_line, printable
-from simdfl.formats.tables import NO_REPLAY, RUN_V1, completed, completed_runs, may_lack, provenance_of_v1
+from simdfl.formats.tables import (
+    NO_REPLAY,
+    RENAMED,
+    RUN_V1,
+    completed,
+    completed_runs,
+    may_lack,
+    provenance_of_v1,
+)
 from simdfl.results.metrics.columns import RUN_COLUMNS, TABLES
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.results.storage.examples import EXAMPLES, read_examples
 from simdfl.results.storage.leakage import image_file, read_images
 from simdfl.results.storage.tables import (
     FORMAT,
+    OTHER_FIGURES,
     PROVENANCE,
     UNFINISHED,
     RunTables,
@@ -46,6 +55,8 @@ def read_folder(path: Path, *, unfinished: bool = False) -> RunTables | SweepTab
         return _read_run(path)
     if os.path.lexists(path / "runs.parquet"):
         runs, steps = completed_runs(to_frame(_read(path, "runs"))), to_frame(_read(path, "steps"))
+        if renamed := [name for name in RENAMED if name in runs]:
+            runs.attrs[OTHER_FIGURES] = renamed
         return SweepTables(runs.attrs.get("sweep", path.resolve().name), runs, steps)
     if os.path.lexists(path / "sweep.json"):
         if unfinished and os.path.lexists(path / UNFINISHED / "points.csv"):  # written last

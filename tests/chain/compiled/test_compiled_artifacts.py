@@ -80,12 +80,6 @@ def test_an_artifact_beyond_the_limit_is_refused_by_its_size(tmp_path):
         Compiled.load(tmp_path / "huge.json")
 
 
-def test_a_contract_that_release_0_6_has_pickled_still_deploys():
-    old = Compiled.__new__(Compiled)
-    vars(old).update(abi=Compiled(ABI, CODE).abi, bytecode=bytes.fromhex(CODE[2:]), args=[41])
-    assert Stage({"counter": old}).read("count") == 42
-
-
 def test_either_file_of_a_pair_brings_the_other():
     by_abi, by_bin = (Compiled.load(ARTIFACTS / f"Probe_sol_Bank.{suffix}") for suffix in ("abi", "bin"))
     assert vars(by_abi) == vars(by_bin)

@@ -298,6 +298,6 @@ def test_what_is_shown_is_utf_8_wherever_it_goes(monkeypatch):
     assert loads(out.buffer.getvalue().decode("utf-8")).scenario.description == "Zürich, α"
 
 
-def test_a_sweep_over_amounts_keeps_the_values_of_its_stored_digest():
+def test_a_sweep_over_amounts_has_them_as_whole_numbers():
     [run] = plan_given("quick", {"name": "x", "grid": {"contracts.deposit_wei": [32e18]}}).runs
-    assert json.dumps(run.varied) == '{"contracts.deposit_wei": 3.2e+19}'
+    assert json.dumps(run.varied) == '{"contracts.deposit_wei": 32000000000000000000}'

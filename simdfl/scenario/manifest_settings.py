@@ -14,6 +14,7 @@ from simdfl.scenario.fields import Section
 from simdfl.scenario.schema import Scenario
 
 FORMAT = "simdfl.manifest.v3"
+"""A reader demands every declared key, so :mod:`simdfl.formats.manifests` must add a new one to stored runs."""
 DRAWS_LABEL = "simdfl.manifest.v2"
 """Hashed into the name of a job's draws; another text would change every draw."""
 _UNDECLARED = by_section(marked(Scenario, UNDECLARED))

@@ -50,6 +50,16 @@ def test_a_sweep_of_another_revision_is_computed_again_and_keeps_its_tables(rele
     assert reuse_sentences(folder, plan) == []
 
 
+def test_an_interrupted_sweep_of_another_revision_keeps_all_that_it_had_finished(stored):
+    folder = stored("e16f1ee8") / "sweep"
+    (folder / "unfinished").mkdir()
+    for name in ("runs.parquet", "steps.parquet", "points.csv"):
+        (folder / name).rename(folder / "unfinished" / name)
+    before = {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*.*")}
+    open_folder(folder, load_plan("small.yaml")).close()
+    assert {path: (folder / f"before-{simdfl.REVISION}" / path).read_bytes() for path in before} == before
+
+
 def test_within_a_revision_a_namesake_of_the_same_size_is_another_sweep(stored):
     folder = stored("b52e0420") / "new"
     open_folder(folder, load_plan("small.yaml")).close()

@@ -52,7 +52,7 @@ def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> st
         "## Audit",
         *([NOT_AUDITED] if outcome is None else _audit(outcome)),
         "## Training",
-        f"The settings that differ from the defaults; `{STATEMENT}` has the hashes of base and data.",
+        f"The settings of the job; `{STATEMENT}` has the hashes of base and data.",
         _block("json", json.dumps(trained.declared["configuration"], indent=2)),
     ]
     return "\n\n".join(parts) + "\n"

@@ -1,7 +1,7 @@
 """Where a run folder lies, and how it is written.
 
-A folder belongs to one run with its baselines. The same run again writes the same files there; a run that differs
-gets another folder. Nothing is ever deleted, so a reader's reports and notes in the folder stay.
+A folder belongs to one run with its baselines. The same run again, perhaps with another ``output``, replaces all
+that simdfl has written there, and the user's own files stay. A run that differs gets another folder.
 
 Everything is written into a sibling folder first and moved into place when complete: an interrupted run leaves no
 half-written result. Of two runs that were started for the same folder at once, the later one gets a sibling.
@@ -27,6 +27,7 @@ from simdfl.results.storage.graph_copy import with_graph_as_file
 from simdfl.results.storage.leakage import image_file
 from simdfl.results.storage.perfetto import write_timeline
 from simdfl.results.storage.publication import write_publication
+from simdfl.results.storage.run_files import SCENARIO, SUMMARY, TRACE, replace_run
 from simdfl.results.storage.tables import PROVENANCE, RunTables
 from simdfl.results.text.summary import summary_text
 from simdfl.scenario import Loaded
@@ -49,9 +50,11 @@ def _held_by(folder: Path) -> str:
     """Return the identity of the run in a folder, an empty text where there is nothing."""
     if not folder.is_dir() or not any(folder.iterdir()):
         return ""
+    if (folder / PROVENANCE).is_symlink() or not (folder / PROVENANCE).is_file():
+        return "unknown"
     try:
         return str(json.loads((folder / PROVENANCE).read_text(encoding="utf-8")).get("identity", "unknown"))
-    except (OSError, ValueError):
+    except (AttributeError, OSError, ValueError):
         return "unknown"
 
 
@@ -88,7 +91,7 @@ def write_run(folder: Path, loaded: Loaded, results: dict[str, RunResult], table
     Parameters
     ----------
     folder : Path
-        Where to; files of the same names are replaced, all others stay.
+        Where to; of an earlier run there, nothing stays.
     loaded : Loaded
         The scenario as run.
     results : dict of str to RunResult
@@ -113,7 +116,7 @@ def _write_into(folder: Path, loaded: Loaded, results: dict[str, RunResult], tab
         partial.mkdir(parents=True)
         _write_all(partial, loaded, results, tables)
         if folder.exists():
-            _move_files(partial, folder)
+            replace_run(folder, partial)
         else:
             partial.rename(folder)
     except OSError as error:
@@ -122,22 +125,14 @@ def _write_into(folder: Path, loaded: Loaded, results: dict[str, RunResult], tab
         shutil.rmtree(partial, ignore_errors=True)
 
 
-def _move_files(partial: Path, folder: Path) -> None:
-    """Move all files into an existing folder, the one that names the run first."""
-    files = [path.relative_to(partial) for path in partial.rglob("*") if path.is_file()]
-    for file in sorted(files, key=lambda file: file != Path(PROVENANCE)):
-        (folder / file).parent.mkdir(parents=True, exist_ok=True)
-        (partial / file).replace(folder / file)
-
-
 def _write_all(folder: Path, loaded: Loaded, results: dict[str, RunResult], tables: RunTables) -> None:
     private = private_inputs(loaded.scenario)
     if loaded.baseline_of is not None:
         private += private_inputs(loaded.baseline_of)
     scenario = without_inputs(with_graph_as_file(loaded.scenario), private)
-    (folder / "scenario.yaml").write_text(published(scenario), encoding="utf-8")
+    (folder / SCENARIO).write_text(published(scenario), encoding="utf-8")
     copy_files(scenario.model_dump(), folder)
-    (folder / "summary.txt").write_text(summary_text(tables), encoding="utf-8")
+    (folder / SUMMARY).write_text(summary_text(tables), encoding="utf-8")
     for name, table in tables.tables.items():
         with pa.OSFile(str(folder / f"{name}.parquet"), "w") as file:  # pyarrow would take s3:run for an address
             parquet.write_table(table, file)
@@ -152,5 +147,5 @@ def _write_all(folder: Path, loaded: Loaded, results: dict[str, RunResult], tabl
     if tables.examples is not None:
         np.save(folder / EXAMPLES, tables.examples)
     if main.trace_lines:
-        (folder / "trace.txt").write_text("\n".join(main.trace_lines) + "\n")
+        (folder / TRACE).write_text("\n".join(main.trace_lines) + "\n")
     (folder / PROVENANCE).write_text(json.dumps(tables.provenance, indent=2, allow_nan=False) + "\n")

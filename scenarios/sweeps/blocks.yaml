@@ -3,7 +3,6 @@ name: blocks
 description: The block time, and the number of confirmations that peers wait for.
 base: ../assurance.yaml
 set:
-  beacon.paired: true
   protocol.steps: 4
 grid:
   chain.block_time_s: [0.5, 2, 6, 12]

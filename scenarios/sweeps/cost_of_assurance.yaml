@@ -8,7 +8,6 @@ base: ../open_training.yaml
 seeds: 1
 
 set:
-  beacon.paired: true
   protocol.steps: 12
   protocol.rollback_steps: 0  # rollbacks cost nothing until somebody is banned
   adversaries: []

@@ -8,7 +8,6 @@ base: ../cross_silo.yaml
 seeds: 1
 
 set:
-  beacon.paired: true
   protocol.steps: 60
   output.target_accuracy: 0.9
   network.fidelity: kernel

@@ -3,7 +3,6 @@ name: lines
 description: The bandwidth of every peer's access link.
 base: ../assurance.yaml
 set:
-  beacon.paired: true
   protocol.steps: 4
   learning.nominal_flops: 6.336e16 # for every size of the model, so that a step takes equally long
 grid:

@@ -3,7 +3,6 @@ name: messages
 description: Updates whole, in 8 bits and in few bits, after one step and after a round.
 base: ../assurance.yaml
 set:
-  beacon.paired: true
   protocol.steps: 4
 grid:
   learning.local_steps.count: [1, 90]

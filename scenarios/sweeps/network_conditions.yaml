@@ -6,10 +6,6 @@ description: >-
 base: ../cross_silo.yaml
 seeds: 3
 
-# All runs of a seed draw the same batches and validators, so that they differ by their condition alone.
-set:
-  beacon.paired: true
-
 one_at_a_time:
   # Of every access link, the server's too; a message crosses two.
   latency:

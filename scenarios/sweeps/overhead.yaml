@@ -2,8 +2,6 @@
 name: overhead
 description: Time, machine-hours, bytes and fees until a target accuracy, with canaries, attackers and slower links.
 base: ../cross_silo.yaml
-set:
-  beacon.paired: true
 seeds: 3
 one_at_a_time:
   canaries:

@@ -25,7 +25,7 @@ base:
     nominal_parameters: 1_000_000_000
     # One local step: 6 operations a parameter and token, for 150,000 tokens.
     nominal_flops: 9.0e+14
-  beacon: {group: ideal, paired: true}
+  beacon: {group: ideal}
 
 variants:
   design:

@@ -5,7 +5,6 @@ description: >-
   wait until its blocks are final. Each step takes 20 s.
 base: ../assurance.yaml
 set:
-  beacon.paired: true
   protocol.steps: 4
   learning.nominal_flops: 6.336e16 # for every size of the model, so that a step takes equally long
 grid:

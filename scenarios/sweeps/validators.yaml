@@ -2,8 +2,6 @@
 name: validators
 description: The number of peers, and of validators.
 base: ../assurance.yaml
-set:
-  beacon.paired: true
 grid:
   peers.count: [16, 32]
   protocol.validators: [1, 2, 4]

@@ -80,7 +80,6 @@ def sweep(arguments: argparse.Namespace) -> int:
     said = [*planned, *reuse_sentences(folder, plan, entries)]
     if arguments.dry_run:
         said += assemble_sweep(plan)
-        said += [f"Note: {plan.unpaired}"] if plan.unpaired else []
     for sentence in said:
         console.print(sentence, soft_wrap=True, highlight=False, markup=False)
     if arguments.dry_run:

@@ -21,7 +21,15 @@ from simdfl.scenario.load import read_text
 from simdfl.scenario.parsing.locate import read_tree
 
 SCENARIO, SUMMARY, TRACE = "scenario.yaml", "summary.txt", "trace.txt"
-NAMES = {PROVENANCE, SCENARIO, SUMMARY, TRACE, EXAMPLES, *PUBLISHED_FILES, *(f"{name}.parquet" for name in TABLES)}
+NAMES = {
+    PROVENANCE,
+    SCENARIO,
+    SUMMARY,
+    TRACE,
+    EXAMPLES,
+    *PUBLISHED_FILES,
+    *(f"{name}.parquet" for name in TABLES),
+}
 OF_EACH_RUN = re.compile(r"leakage-\d+\.npy|perfetto-.+\.json\.gz")
 GENERATOR = b'<meta name="generator" content="simdfl '
 """What a report and a replay have in their first `HEAD_BYTES`."""

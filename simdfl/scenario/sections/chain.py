@@ -66,7 +66,8 @@ class Beacon(Section):
         default=False,
         description=(
             "Common random numbers: all runs of one seed draw the same validators, and the twin's batches. "
-            "The beacon costs the same, but an audit warns that its outputs were predictable."
+            "The beacon costs the same, but an audit warns that its outputs were predictable. Sweeps set "
+            "it, unless they attack or compare beacons."
         ),
     )
 

@@ -2,7 +2,7 @@
 
 * ``sweep_file``: its keys
 * ``axes``, ``random_search``: the choices of each axis, and the distributions of a random search
-* ``points``: the plan: every point and seed, with its twin
+* ``points``: the plan: every point and seed, with its twin; ``pairing``: which runs share their random draws
 
 It may import its parent's modules, and what these may; of the packages beside it, only ``parsing`` and
 ``sections``.

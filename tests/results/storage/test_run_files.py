@@ -69,7 +69,11 @@ def test_a_folder_of_an_earlier_revision_is_never_written_into(tmp_path):
 
 
 def test_copies_pages_and_figures_go_with_their_folders(tmp_path):
-    earlier = {"scenario.yaml": "a: [{b: inputs/sites/a.csv}, notes.txt]", "inputs/sites/a.csv": "", "x.html": PAGE}
+    earlier = {
+        "scenario.yaml": "a: [{b: inputs/sites/a.csv}, notes.txt]",
+        "inputs/sites/a.csv": "",
+        "x.html": PAGE,
+    }
     earlier |= {f"{page}/figures/leak.{end}": "" for page in ("x", "report") for end in ("svg", "png", "csv")}
     earlier |= dict.fromkeys(["leakage-12.npy", "perfetto-unverified twin.json.gz", "lots.jsonl.gz"], "")
     folder = fill(tmp_path / "run", earlier | OWN)

@@ -9,7 +9,6 @@ import pytest
 
 from simdfl.errors import UserError
 from simdfl.execution.sweep import failure
-from simdfl.results.notices import sweep_notices
 from simdfl.results.sweeps.sweep_tables import collect_sweep
 from simdfl.scenario.from_python import plan_given
 from simdfl.scenario.sweeps.points import load_plan
@@ -107,20 +106,3 @@ def test_zip_is_written_like_grid(tmp_path):
     )
     with pytest.raises(UserError, match=r"s\.yaml:5 "):
         load_plan(tmp_path / "s.yaml")
-
-
-@pytest.mark.parametrize(
-    ("keys", "is_noticed"),
-    [
-        ({"grid": {"network.loss": [0, 0.01]}}, True),
-        ({"grid": {"chain.block_time_s": [2, 12]}}, True),
-        ({"one_at_a_time": {"peers.device": ["gpu_h100"]}}, True),
-        ({"grid": {"network.loss": [0, 0.01]}, "set": {"beacon.paired": True}}, False),
-        ({"grid": {"network.loss": [0, 0.01]}, "set": {"beacon.paired": False}}, False),
-        ({"grid": {"network.loss": [0, 0.01]}, "set": {"protocol.name": "all_reduce"}}, False),
-        ({"grid": {"peers.count": [6, 8]}, "seeds": 2}, False),
-    ],
-)
-def test_an_unpaired_sweep_over_conditions_gets_one_notice(keys, is_noticed):
-    notices = sweep_notices(runs_of(planned({"peers": {"count": 6}}, **keys)))
-    assert [one.key for one in notices if one.code == "unpaired_sweep"] == ["beacon.paired"] * is_noticed

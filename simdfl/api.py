@@ -215,7 +215,7 @@ def load(folder: str | Path) -> Run | Study:
 
 def audit(
     folder: str | Path,
-    level: int = 0,
+    level: int = 2,
     *,
     head: str | None = None,
     steps: int | None = None,
@@ -238,7 +238,7 @@ def audit(
     folder : str or Path
         What ``simdfl run`` or ``run.save(folder)`` has written.
     level : int
-        0 runs the contracts again, 1 also some steps of the training, 2 all of them.
+        2 recomputes every gradient, 1 those of some steps, and 0 only runs the contracts again.
     head : str, optional
         The hash of the real chain's last block: ``run.head`` of a run that you have made yourself.
     steps : int, optional
@@ -270,7 +270,7 @@ def audit(
     Examples
     --------
     >>> run = simulate("quick")  # doctest: +SKIP
-    >>> audit(run.save("runs/mine"), level=2, head=run.head).verdict  # doctest: +SKIP
+    >>> audit(run.save("runs/mine"), head=run.head).verdict  # doctest: +SKIP
     'clean'
     """
     if not isinstance(folder, str | os.PathLike):

@@ -16,6 +16,7 @@ from simdfl.auditing.judging import HALF
 from simdfl.auditing.published import as_bytes
 from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes, require_usual_layout
 from simdfl.auditing.report import as_record, lies_of, premises, quality_of, reach_of
+from simdfl.auditing.verdicts import verdict_of_derived
 from simdfl.auditing.weaknesses import LIMITS
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
@@ -65,7 +66,9 @@ def _digest(statement: dict[str, Any]) -> bytes:
 
 
 def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
-    """Return the auditor's address and its statement.
+    """Return the auditor's address and its statement, with the verdict that the statement's figures bear out.
+
+    So one that says "clean" without having recomputed every gradient is returned as "consistent".
 
     Raises
     ------
@@ -93,7 +96,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     level, steps, checked = (statement.get(name, -1) for name in ("level", "steps", "steps_checked"))
     are_numbers = {type(level), type(steps), type(checked)} == {int}
     limits, exceptions = statement.get("limits"), statement.get("exceptions")
-    is_derived = statement.get("verdict") == ("derived with lies" if exceptions else "clean")
+    is_derived = statement.get("verdict") in (("derived with lies",) if exceptions else ("clean", "consistent"))
     if not (is_derived and are_numbers and 0 <= level <= 2 and 0 <= checked <= steps < 2**63):
         raise Unusable("the certificate does not state that an audit has derived a run")
     effect = statement.get("effect_of_exceptions")
@@ -118,4 +121,6 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         raise Unusable("the certificate states an impossible number of recomputed gradients")
     for name in ("head", "weights"):
         as_bytes(f"the certificate, {name}", statement.get(name), 32)
+    if statement["verdict"] == "clean":
+        statement["verdict"] = verdict_of_derived(level, checked, steps, has_lies=False)
     return auditor.hex(), statement

@@ -13,7 +13,7 @@ from typing import Any
 
 from simdfl.auditing.certificate import as_file, certify, read_certificate, read_key
 from simdfl.auditing.codes import Code
-from simdfl.auditing.inspection import EXIT_STATUS, Outcome, Request, inspect
+from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.provided import Provided
 from simdfl.auditing.reading import read_json
 from simdfl.auditing.report import (
@@ -25,8 +25,8 @@ from simdfl.auditing.report import (
     premises,
     quality_of,
     reach_of,
-    verdict_in_words,
 )
+from simdfl.auditing.verdicts import EXIT_STATUS
 from simdfl.auditing.weaknesses import warnings_of
 from simdfl.errors import UserError
 from simdfl.rng import fresh_seed
@@ -42,7 +42,7 @@ def audit_folder(arguments: Namespace) -> int:
     if arguments.model is not None and not os.path.isdir(arguments.model):
         raise UserError(f"--model {arguments.model}: is no folder; give one that 'simdfl export' has written")
     if provided != Provided() and not arguments.level and arguments.model is None:
-        raise UserError("--base and --trust-code: level 0 builds no model; add --level 2, or --model")
+        raise UserError("--base and --trust-code: level 0 builds no model; leave out --level 0, or add --model")
     if arguments.certificate is not None and arguments.certify is None:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
     if arguments.coin is not None and arguments.certify is not None:
@@ -143,7 +143,7 @@ def verify_certificate(arguments: Namespace) -> int:
         print(f"Certified are the head {statement['head']} and the weights {statement['weights']}.")
         print("simdfl audit prints those of the folder.")
         return 1
-    print(f"Signed by {auditor}: {verdict_in_words(statement)} at level {statement['level']}")
+    print(f"Signed by {auditor}: {statement['verdict']} at level {statement['level']}")
     if not arguments.auditor:
         print("Anybody can sign one. Ask an auditor whom you trust for its address, and give that by --auditor.")
     print(*reach_of(statement), *lies_of(statement), *quality_of(statement), *premises(statement), sep="\n")

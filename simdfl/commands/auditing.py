@@ -22,8 +22,8 @@ def add_audit(commands: Any) -> None:
         "--level",
         type=int,
         choices=(0, 1, 2),
-        default=0,
-        help="0 (default): re-execute the contracts; 1: also recompute sampled steps; 2: every gradient",
+        default=2,
+        help="0: only re-execute the contracts; 1: also recompute sampled steps; 2 (default): every gradient",
     )
     parser.add_argument("--steps", type=int, help="how many steps to recompute at level 1 (default 59)")
     parser.add_argument("--head", metavar="HASH", help="hash of the real chain's last block")
@@ -40,7 +40,7 @@ def add_audit(commands: Any) -> None:
         "--certify",
         type=Path,
         metavar="KEYFILE",
-        help="sign the result with this key, if it is clean or derived with lies",
+        help="sign the result with this key, if it is clean, consistent or derived with lies",
     )
     parser.add_argument(
         "--certificate",
@@ -106,7 +106,7 @@ def add_export(commands: Any) -> None:
     parser.add_argument("folder", type=Path, help="run folder")
     parser.add_argument("out", type=Path, help="new folder for the model")
     parser.add_argument(
-        "--level", type=int, choices=(0, 1, 2), default=0, help="level of the audit for the card (default 0)"
+        "--level", type=int, choices=(0, 1, 2), help="level of the audit for the card (default 2)"
     )
     parser.add_argument("--head", metavar="HASH", help="hash of the real chain's last block")
     _add_settled(parser)

@@ -26,7 +26,8 @@ class Audit:
     Attributes
     ----------
     verdict : str
-        ``clean``, ``derived with lies``, ``violation`` or ``not derived``.
+        ``clean`` if every gradient was recomputed and is valid, and ``consistent`` if a lower level has found no
+        fault. Else ``derived with lies``, ``violation``, ``not derived`` or ``other arithmetic``.
     lies : DataFrame
         The wrong gradients that the audit has found: ``step``, ``maker``, ``was_caught`` and ``is_hidden``.
         The contributor (``maker``) is missing where uncertain, and always if no head was given.
@@ -54,7 +55,8 @@ def _findings_of(record: Mapping[str, Any]) -> pd.DataFrame:
     """Return the findings of a report as a table; reports of simdfl 0.2 have no codes."""
     rows = [{**found, "verdict": "violation"} for found in record.get("violations", [])]
     reasons = zip_longest(record.get("not_derived", []), record.get("not_derived_codes", []))
-    rows += [{"code": code, "verdict": "not derived", "what": what} for what, code in reasons]
+    verdict = "other arithmetic" if record.get("verdict") == "other arithmetic" else "not derived"
+    rows += [{"code": code, "verdict": verdict, "what": what} for what, code in reasons]
     return pd.DataFrame(rows, columns=list(FINDINGS)).astype(FINDINGS)
 
 

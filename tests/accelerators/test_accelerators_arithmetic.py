@@ -66,4 +66,4 @@ def test_an_audit_takes_the_precision_of_the_run(tmp_path, of_run, of_auditor):
 def test_other_declared_arithmetic_is_not_derived(tmp_path, monkeypatch, entry):
     declare(monkeypatch, lambda manifest: manifest["arithmetic"].update(entry))
     _, result = run_small("protocol.steps=2")
-    assert audit(publish(tmp_path / "run", result), 2).verdict == "not derived"
+    assert audit(publish(tmp_path / "run", result), 2).verdict == "other arithmetic"

@@ -60,7 +60,7 @@ def test_byzantine_peers_are_still_banned_and_the_audit_blames_the_device(unstea
     assert result.removals
     assert not {removal["peer"] for removal in result.removals} & world.honest
     outcome = audit(publish(tmp_path / "run", result), 2)
-    assert outcome.verdict == "not derived"
+    assert outcome.verdict == "other arithmetic"
     assert "does not repeat" in repr(outcome)
 
 

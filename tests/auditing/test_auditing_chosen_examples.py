@@ -47,7 +47,7 @@ def test_the_audit_is_inconclusive_if_over_a_quarter_of_all_gradients_were_exclu
     for liar in world.peers[:2]:
         liar.behaviour.sends_part = lambda turn, receiver: not 1 <= turn.step <= spoiled
     folder = publish(tmp_path / "run", world.run())
-    assert [audit(folder, level).verdict for level in (0, 1, 2)] == ["clean", verdict, verdict]
+    assert [audit(folder, level).verdict for level in (0, 1, 2)] == ["consistent", verdict, verdict]
     record = as_record(audit(folder))
     assert (record["gradients"], record["gradients_unused"]) == (46 - 5 * spoiled, 5 * spoiled)
     assert LIMITS["unused"] in record["limits"]

@@ -30,18 +30,18 @@ def test_the_reports_first_line_names_the_verdict_the_audit_level_and_the_chain_
     run_folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     head = run_once().blocks[-1].hash.hex()
-    assert main(["audit", str(run_folder), "--head", f"0x{head}"]) == 0
+    assert main(["audit", "--level", "0", str(run_folder), "--head", f"0x{head}"]) == 0
     said = capsys.readouterr().out
     verdict, _, unchecked = said.splitlines()[0].partition(". ")
     assert verdict == f"CONSISTENT at level 0, chain head {head}"
     assert "38 of 38 gradients" in unchecked
     assert "--level 2" in unchecked
     assert WARNINGS["toy group"] in said
-    assert main(["audit", str(run_folder)]) == 0
+    assert main(["audit", "--level", "0", str(run_folder)]) == 0
     assert "chain head of this copy" in capsys.readouterr().out.splitlines()[0]
-    assert main(["audit", str(run_folder), "--head", "12" * 32]) == 1
+    assert main(["audit", "--level", "0", str(run_folder), "--head", "12" * 32]) == 1
     assert capsys.readouterr().out.startswith("VIOLATION at level 0")
-    assert main(["audit", str(run_folder.parent)]) == 2
+    assert main(["audit", "--level", "0", str(run_folder.parent)]) == 2
     assert capsys.readouterr().out.startswith("NOT DERIVED at level 0")
 
 
@@ -62,7 +62,7 @@ def test_the_memory_limit_does_not_count_the_process_that_starts_the_audit(run_f
         "import subprocess, sys; large = b'x' * 10**9;"
         "sys.exit(subprocess.run([sys.executable, *sys.argv[1:], '--memory', '0.9']).returncode)"
     )
-    command = [sys.executable, "-c", script, "-m", "simdfl", "audit", str(run_folder)]
+    command = [sys.executable, "-c", script, "-m", "simdfl", "audit", "--level", "0", str(run_folder)]
     assert subprocess.run(command, timeout=100).returncode == 0
 
 
@@ -120,7 +120,7 @@ def test_a_certificate_states_its_limits_and_fails_for_a_changed_folder_or_state
     key, certificate = tmp_path / "my.key", tmp_path / "certificate.json"
     key.write_text("11" * 32)
     words = ["--certify", str(key), "--certificate", str(certificate)]
-    assert main(["audit", str(run_folder), *words]) == 0
+    assert main(["audit", "--level", "0", str(run_folder), *words]) == 0
     assert main(["verify-certificate", str(certificate), "--folder", str(run_folder)]) == 0
     said = capsys.readouterr().out
     assert all(sentence in said for sentence in CANNOT_BE_PREVENTED)
@@ -136,8 +136,8 @@ def test_a_certificate_states_its_limits_and_fails_for_a_changed_folder_or_state
     forger = Forger(run_folder, tmp_path / "other")
     forger.bytes_of("model.npy", lambda data: data.__setitem__(-1, data[-1] ^ 1))
     assert main(["verify-certificate", str(certificate), "--folder", str(forger.folder)]) == 1
-    assert "clean" not in capsys.readouterr().out  # a reader could see that word and miss the warning
-    assert main(["audit", str(forger.folder), *words]) == 1  # a violation is not certified
+    assert "consistent" not in capsys.readouterr().out  # a reader could see that word and miss the warning
+    assert main(["audit", "--level", "0", str(forger.folder), *words]) == 1  # a violation is not certified
     found = json.loads(certificate.read_text())
     found["statement"]["level"] = 2
     certificate.write_text(as_file(found))
@@ -223,7 +223,7 @@ def test_reports_and_certificates_are_not_written_through_symbolic_links(
     for name in ("run.certificate.json", "run/audit.json", "reports/audit.json"):
         (tmp_path / name).symlink_to(mine)
     for place in (folder / "audit.json", tmp_path / "reports" / "audit.json"):
-        assert main(["audit", str(folder), "--certify", str(key), "--json", str(place)]) == 0
+        assert main(["audit", "--level", "0", str(folder), "--certify", str(key), "--json", str(place)]) == 0
         assert mine.read_text() == "mine"
     assert main(["verify-certificate", str(tmp_path / "run.certificate.json")]) == 0
 
@@ -294,7 +294,7 @@ def test_a_json_report_overwrites_only_an_earlier_report(run_folder: Path, tmp_p
     """In particular, it must not replace the manifest of the audited run."""
     folder = Forger(run_folder, tmp_path / "run").folder
     for name, status in (("manifest.json", 2), ("audit.json", 0), ("audit.json", 0)):
-        assert main(["audit", str(folder), "--json", str(folder / name)]) == status
+        assert main(["audit", "--level", "0", str(folder), "--json", str(folder / name)]) == status
 
 
 def test_the_json_report_has_the_verdict_the_sample_size_and_the_sampling_seed(
@@ -318,7 +318,7 @@ def test_the_json_report_has_the_verdict_the_sample_size_and_the_sampling_seed(
         == 0
     )
     record = json.loads((tmp_path / "a.json").read_text())
-    assert (record["verdict"], record["steps_checked"], record["coin"]) == ("clean", 2, 7)
+    assert (record["verdict"], record["steps_checked"], record["coin"]) == ("consistent", 2, 7)
 
 
 def test_the_report_of_a_forged_or_unreadable_folder_claims_no_guarantee(
@@ -327,7 +327,7 @@ def test_the_report_of_a_forged_or_unreadable_folder_claims_no_guarantee(
     forger = Forger(run_folder, tmp_path / "run")
     folder = forger.bytes_of("model.npy", lambda data: data.__setitem__(-3, data[-3] ^ 1))
     for status in (1, 2):
-        assert main(["audit", str(folder), "--json", str(tmp_path / "a.json")]) == status
+        assert main(["audit", "--level", "0", str(folder), "--json", str(tmp_path / "a.json")]) == status
         assert set(json.loads((tmp_path / "a.json").read_text())["shows"].values()) == {"nothing"}
         (folder / "manifest.json").unlink(missing_ok=True)
 
@@ -341,7 +341,7 @@ def test_a_symbolic_link_is_not_followed_even_if_its_path_begins_with_dev(
     mine.write_text("mine")
     (tmp_path / "run.certificate.json").symlink_to(mine)
     target = f"/dev/..{tmp_path}/run.certificate.json"
-    assert main(["audit", str(run_folder), "--certify", str(key), "--certificate", target]) == 0
+    assert main(["audit", "--level", "0", str(run_folder), "--certify", str(key), "--certificate", target]) == 0
     assert mine.read_text() == "mine"
 
 

@@ -121,8 +121,8 @@ def test_a_sampling_audit_can_miss_a_single_forged_step_and_states_that_risk(
     monkeypatch.setattr(Job, "aggregate", aggregate)
     folder = publish(tmp_path / "run", build_run().run())
     outcomes = [inspect(Request(folder, 1, steps=3, coin=coin)) for coin in range(8)]
-    assert {outcome.verdict for outcome in outcomes} == {"clean", "violation"}
-    missed = next(outcome for outcome in outcomes if outcome.verdict == "clean")
+    assert {outcome.verdict for outcome in outcomes} == {"consistent", "violation"}
+    missed = next(outcome for outcome in outcomes if outcome.verdict == "consistent")
     assert "probability 0.5" in meaning_of(as_record(missed))[1]
     assert audit(folder, 2).verdict == "violation"
 
@@ -234,7 +234,7 @@ def test_undeclared_private_data_are_rejected_by_honest_peers_or_reported_by_the
         contract, function, *([bytes(32)] if function == "commit_data" else args), **more
     )
     outcome = audit(publish(tmp_path / "run", world.run()))
-    assert outcome.verdict == ("clean" if who_agree == 1 else "not derived")
+    assert outcome.verdict == ("consistent" if who_agree == 1 else "not derived")
     assert outcome.banned == [0] * bool(validators)
 
 
@@ -657,5 +657,5 @@ def test_votes_appended_after_the_last_anchor_cannot_get_an_honest_peer_named(tm
     votes = [signed(real, judge, senders.count(members[judge]), "court", vote) for judge in history.judges[case]]
     block = {"header": [last.number + 1, last.timestamp_s, 0], "calls": votes}
     outcome = audit(Forger(real, tmp_path / "forged").blocks(lambda lines: lines.append(block)), head=head)
-    assert (audit(real, head=head).verdict, outcome.verdict) == ("clean", "not derived")
+    assert (audit(real, head=head).verdict, outcome.verdict) == ("consistent", "not derived")
     assert [one["maker"] for one in as_record(outcome)["exceptions"]] == [None]

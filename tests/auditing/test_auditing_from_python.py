@@ -37,7 +37,7 @@ def test_an_untrusted_folder_gets_a_verdict_and_its_python_files_are_not_run(
     np.save(folder / "model.npy", 2 * np.load(folder / "model.npy"))
     (folder / "argparse.py").write_text("print('CLEAN')")
     monkeypatch.chdir(folder)
-    audit = simdfl.audit(".")
+    audit = simdfl.audit(".", 0)
     assert (audit.verdict, len(audit.lies)) == ("violation", 0)
     with pytest.raises(TypeError, match="verdict"):  # else `assert simdfl.audit(folder)` would always pass
         bool(audit)
@@ -61,7 +61,7 @@ def test_a_folder_without_code_is_audited_even_on_the_import_path(
     run_folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.syspath_prepend(run_folder.parent)
-    assert simdfl.audit(run_folder).verdict == "clean"
+    assert simdfl.audit(run_folder, 0).verdict == "consistent"
 
 
 def test_an_audit_stopped_by_its_memory_limit_is_inconclusive(run_folder: Path) -> None:

@@ -84,7 +84,7 @@ def test_a_run_that_follows_the_protocol_passes_the_audit_despite_attacks_faults
     for level in levels:
         outcome = audit(folder, level, head=blocks[-1].hash.hex())
         has_lies = name in ("liars", "rounds", "forks")
-        verdict = "derived with lies" if has_lies else "clean"
+        verdict = "derived with lies" if has_lies else "clean" if level else "consistent"
         assert (found(outcome), outcome.findings.not_derived, outcome.verdict) == ([], [], verdict)
         is_last_unnamed = name in ("stopped", "deserted")  # the last update is in no weights that were named
         assert outcome.steps == len(result.publication.aggregates) - is_last_unnamed
@@ -204,7 +204,7 @@ def test_a_missing_or_corrupted_invalid_gradient_causes_no_violation(rest: bytes
 
 def test_a_sampling_audit_recomputes_the_requested_number_of_steps(tmp_path: Path) -> None:
     outcome = audit(publish(tmp_path / "run", run_once()), 1, steps=2)
-    assert (outcome.verdict, outcome.checked, outcome.steps) == ("clean", 2, 6)
+    assert (outcome.verdict, outcome.checked, outcome.steps) == ("consistent", 2, 6)
 
 
 def test_in_tolerant_arithmetic_the_audit_checks_aggregates_of_local_steps_but_is_inconclusive(
@@ -330,7 +330,7 @@ def test_an_audit_on_another_processor_is_inconclusive_and_accuses_nobody(
     there = os.environ | older | {"PYTHONPATH": os.pathsep.join(sys.path), "SIMDFL_COMPILATION_CACHE": "off"}
     program = [sys.executable, "-c", ELSEWHERE, str(folder)]
     said = subprocess.run(program, env=there, capture_output=True, text=True, check=True).stdout
-    assert said.split() == ["not", "derived", "0", "0"]
+    assert said.split() == ["other", "arithmetic", "0", "0"]
 
 
 def test_honest_residuals_have_no_reported_effect_in_tolerant_arithmetic(tmp_path: Path) -> None:
@@ -352,4 +352,4 @@ def test_an_auditor_with_64_bit_jax_reports_other_arithmetic_not_a_violation(
     folder = publish(tmp_path / "run", result)
     monkeypatch.setenv("JAX_ENABLE_X64", "1")
     status, said, _ = audit_alone(folder, "--level", "1")
-    assert (status, "other bits here" in said) == (2, True)
+    assert (status, "other bits here" in said) == (4, True)

@@ -198,7 +198,7 @@ def test_every_audit_level_reports_a_convicted_false_residual_of_an_excluded_gra
     outcome = audit_with_head(tmp_path / "run", result, level)
     assert outcome.banned == [3]
     assert [(wrong.step, wrong.maker, wrong.was_caught) for wrong in outcome.wrong] == [(2, 3, True)]
-    assert outcome.verdict != "clean"
+    assert outcome.exit_status != 0
 
 
 class UnseenFlip(SignFlip):
@@ -211,7 +211,7 @@ def test_without_error_feedback_a_convicted_but_excluded_gradient_leaves_a_run_c
     liar = f"adversaries=[{{name: '{__name__}:UnseenFlip', peers: [3], start_step: 2, stop_step: 3}}]"
     result = run_once(liar, "peers.count=8", "protocol.validators=3", "seed=3")
     outcome = audit_with_head(tmp_path / "run", result, 0)
-    assert (outcome.banned, outcome.verdict) == ([3], "clean")
+    assert (outcome.banned, outcome.verdict) == ([3], "consistent")
 
 
 def test_deleting_the_preceding_residual_does_not_hide_the_effect_of_a_false_one(tmp_path: Path) -> None:
@@ -484,7 +484,7 @@ def test_a_canary_seed_with_a_malformed_proof_leaves_the_run_clean(tmp_path: Pat
     result = world.run()
     assert not [row for row in result.removals if row["kind"] == "banned"]
     outcome = audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex())
-    assert outcome.verdict == "clean"
+    assert outcome.verdict == "consistent"
 
 
 def test_weights_confirmed_only_by_the_byzantine_peers_fail_the_audit_even_after_bans(
@@ -688,4 +688,4 @@ def test_a_transaction_with_an_ambiguous_encoding_leaves_the_run_clean(
     world = build_run()
     world.env.at(20.0, lambda: world.peers[0].chain.submit(contract, "fund", value_wei=value_wei))
     result = world.run()
-    assert audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex()).verdict == "clean"
+    assert audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex()).verdict == "consistent"

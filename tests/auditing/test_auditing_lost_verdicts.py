@@ -66,7 +66,7 @@ def test_a_forged_chain_in_which_the_conviction_becomes_an_adjournment_is_not_cl
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("honest_votes", "verdict"), [(0, "clean"), (1, "derived with lies")])
+@pytest.mark.parametrize(("honest_votes", "verdict"), [(0, "consistent"), (1, "derived with lies")])
 def test_a_chain_only_audit_reports_an_undecided_gradient_only_if_guilty_votes_exceed_the_byzantine_bound(
     honest_votes: int, verdict: str, tmp_path: Path
 ) -> None:
@@ -91,7 +91,7 @@ def test_a_forged_chain_without_the_validators_challenge_is_not_clean(level: int
         return receipt.function not in ("vote", "withdraw") and "Accused" not in [e.name for e in receipt.events]
 
     copy = copy_without(tmp_path, keeps, [[("ledger", "advance")]])
-    assert "clean" not in {inspect(Request(copy, level, steps=3, coin=coin)).verdict for coin in range(3)}
+    assert 0 not in {inspect(Request(copy, level, steps=3, coin=coin)).exit_status for coin in range(3)}
 
 
 def test_a_forged_chain_that_bans_the_validator_instead_of_the_attacker_is_not_clean(tmp_path: Path) -> None:
@@ -126,10 +126,10 @@ def test_a_forged_chain_that_bans_the_validator_instead_of_the_attacker_is_not_c
         lines.append({"header": [len(lines) + 1, opened.timestamp_s + 1000 * number, 0], "calls": calls})
     write_lines(folder / "chain.jsonl.gz", lines)
     (folder / "exceptions.bin").write_bytes(b"")
-    assert audit(folder).verdict != "clean"
+    assert audit(folder).exit_status != 0
 
 
-@pytest.mark.parametrize(("step", "verdict"), [(3, "clean"), (6, "not derived")])
+@pytest.mark.parametrize(("step", "verdict"), [(3, "consistent"), (6, "not derived")])
 def test_a_chain_only_audit_without_a_trusted_head_accepts_no_acquittal_in_the_closing_step(
     step: int, verdict: str, tmp_path: Path
 ) -> None:
@@ -148,4 +148,5 @@ def test_a_chain_only_audit_without_a_trusted_head_accepts_no_acquittal_in_the_c
     result = world.run()
     assert set(history.banned) == {0}
     assert audit(publish(tmp_path / "copy", result)).verdict == verdict
-    assert audit(tmp_path / "copy", 1).verdict == audit_with_head(tmp_path / "real", result, 0).verdict == "clean"
+    assert audit(tmp_path / "copy", 1).verdict == "clean"
+    assert audit_with_head(tmp_path / "real", result, 0).verdict == "consistent"

@@ -238,7 +238,7 @@ def test_a_forged_chain_in_which_two_colluding_peers_swap_roles_fails_the_audit(
     assert left_open(audit(folder, 2)) == ["unconfirmed_chain"]
 
 
-@pytest.mark.parametrize(("others", "verdict"), [(0, "not derived"), (1, "clean")])
+@pytest.mark.parametrize(("others", "verdict"), [(0, "not derived"), (1, "consistent")])
 def test_without_a_trusted_head_the_chains_signers_must_exceed_the_byzantine_bound(
     others: int, verdict: str, tmp_path: Path
 ) -> None:

@@ -2,16 +2,23 @@
 
 import json
 import re
+from pathlib import Path
 
 import pytest
 
+import simdfl
+from simdfl.auditing import learning
 from simdfl.auditing.certificate import FORMAT, _digest, as_file
+from simdfl.auditing.codes import Code
 from simdfl.auditing.report import as_record, as_text
+from simdfl.auditing.verdicts import verdict_of_open
 from simdfl.cli import main
 from simdfl.crypto.signatures import Keypair
-from tests.support.audited_run import audit
+from simdfl.results.audit import Audit
+from tests.support.audited_run import audit, publish, run_once
 
 KEY = "11" * 32
+ROLLED_BACK = Path(__file__).parents[1] / "releases/e16f1ee8/run"
 LEVELS = [(0, "38 of 38 gradients"), (1, "(24|26) of 38 gradients"), (2, None)]
 """The run has eight gradients in step 0 and six in each of five more steps. Level 1 samples two steps."""
 
@@ -26,7 +33,8 @@ def assert_reach(text, left_out):
 @pytest.mark.parametrize(("level", "left_out"), LEVELS)
 def test_the_report_counts_the_gradients_that_were_not_recomputed(run_folder, level, left_out):
     outcome = audit(run_folder, level, steps=2)
-    assert (outcome.verdict, outcome.exit_status, as_record(outcome)["verdict"]) == ("clean", 0, "clean")
+    verdict = "consistent" if left_out else "clean"
+    assert (outcome.verdict, outcome.exit_status, as_record(outcome)["verdict"]) == (verdict, 0, verdict)
     assert_reach(as_text(outcome), left_out)
 
 
@@ -66,6 +74,40 @@ def test_a_certificate_without_the_count_gives_the_steps_and_an_impossible_count
 @pytest.mark.parametrize(("level", "left_out"), LEVELS[::2])
 def test_the_model_card_does_so_too(run_folder, level, left_out, tmp_path, capfd):
     pytest.importorskip("safetensors")
-    assert main(["export", str(run_folder), str(tmp_path / "model"), "--level", str(level)]) == 0
+    assert main(["export", str(run_folder), str(tmp_path / "model"), *["--level", "0"] * (not level)]) == 0
     assert_reach(capfd.readouterr().out.replace(str(tmp_path), ""), left_out)
     assert_reach((tmp_path / "model/README.md").read_text("utf-8"), left_out)
+
+
+def test_the_command_and_python_recompute_by_default(run_folder, capsys):
+    assert main(["audit", str(run_folder)]) == 0
+    assert capsys.readouterr().out.startswith("CLEAN at level 2")
+    record = simdfl.audit(run_folder).record
+    assert (record["verdict"], record["gradients_recomputed"]) == ("clean", record["gradients"])
+    assert "verdict_at_level_0" not in record
+
+
+def test_other_arithmetic_has_its_own_status_and_lists_no_gradient_that_was_undone(monkeypatch):
+    monkeypatch.setattr(learning, "name_bits", lambda *arguments: b"other")
+    head = json.loads((ROLLED_BACK.parent / "run.certificate.json").read_text())["statement"]["head"]
+    outcome = audit(ROLLED_BACK, 2, head=head)
+    assert (outcome.verdict, outcome.exit_status, outcome.wrong) == ("other arithmetic", 4, [])
+    assert outcome.undoing.invalid_undone > 0
+    assert outcome.verdict_at_level_0 == "consistent"
+    assert list(Audit("", as_record(outcome)).findings["verdict"]) == ["other arithmetic"]
+    assert audit(ROLLED_BACK, 2, head="12" * 32).verdict == "violation"
+
+
+def test_other_arithmetic_hides_no_other_doubt(forger, monkeypatch):
+    monkeypatch.setattr(learning.np, "__version__", "0.1")
+    outcome = audit(forger.blocks(lambda lines: lines.__delitem__(slice(len(lines) // 2, None))), 2)
+    assert outcome.exit_status in (1, 2)
+    assert outcome.verdict_at_level_0 != "consistent"
+    assert verdict_of_open([Code.OTHER_ARITHMETIC, Code.UNCONFIRMED_END]) == "not derived"
+
+
+def test_a_default_audit_of_private_data_tells_what_holds_and_how_to_ask_for_it(tmp_path, capsys):
+    folder = publish(tmp_path / "run", run_once("learning.privacy.data=private", "protocol.steps=2"))
+    assert main(["audit", str(folder), "--json", str(tmp_path / "a.json")]) == 2
+    assert re.search('"consistent".*--level 0', capsys.readouterr().out)
+    assert json.loads((tmp_path / "a.json").read_text())["verdict_at_level_0"] == "consistent"

@@ -43,7 +43,7 @@ def test_a_rollback_without_a_conviction_is_a_violation(monkeypatch, tmp_path):
 def test_tampering_with_rollback_steps_or_the_settled_weights_is_a_violation(tmp_path):
     """The settled weights are the checkpoint to which a rollback returns."""
     folder = publish(tmp_path / "run", calm_run(*JOB)[1])
-    assert audit(folder).verdict == "clean"
+    assert audit(folder).verdict == "consistent"
     forger = Forger(folder, tmp_path / "copy")
     forger.json_of(
         "manifest.json", lambda manifest: manifest["configuration"]["protocol"].update(rollback_steps=0)
@@ -71,10 +71,10 @@ def test_the_export_offers_the_settled_weights_and_the_audit_tells_them_apart(tm
     """The settled weights are the checkpoint to which a rollback returns."""
     pytest.importorskip("safetensors")
     folder = publish(tmp_path / "run", cheating_in(19)[1])
-    assert main(["export", str(folder), str(tmp_path / "final")]) == 0
+    assert main(["export", "--level", "0", str(folder), str(tmp_path / "final")]) == 0
     assert "--settled" in capfd.readouterr().out.splitlines()[0]
     assert "--settled" in (tmp_path / "final/README.md").read_text("utf-8").partition("## ")[0]
-    assert main(["export", str(folder), str(tmp_path / "settled"), "--settled"]) == 0
+    assert main(["export", "--level", "0", str(folder), str(tmp_path / "settled"), "--settled"]) == 0
     assert "--settled" not in capfd.readouterr().out
     assert not found(audit(folder, model=tmp_path / "settled", settled=True))
     assert "exported_model" in found(audit(folder, model=tmp_path / "settled"))

@@ -79,7 +79,7 @@ def test_editing_the_manifests_description_of_the_arithmetic_is_detected(key: st
     head = audit(forger.folder).head
     forger.json_of("manifest.json", lambda value: value["arithmetic"].update({key: "00" * 32}))
     outcome = audit(forger.folder)
-    assert outcome.verdict != "clean"
+    assert outcome.exit_status != 0
     assert outcome.head != head
 
 
@@ -96,9 +96,9 @@ def test_a_run_from_another_machine_has_the_same_beacon_outputs_but_is_not_recom
     ]
     assert outputs[0] == outputs[1] != []
     folder = publish(tmp_path / "run", theirs)
-    assert audit(folder).verdict == "clean"
+    assert audit(folder).verdict == "consistent"
     outcome = audit(folder, 2)
-    assert outcome.verdict == "not derived"
+    assert outcome.verdict == "other arithmetic"
     assert left_open(outcome)[0] == "other_arithmetic"
     assert "protocol.arithmetic.name: portable" in as_text(outcome)
 
@@ -462,7 +462,7 @@ def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: str, tmp_
     strong, weakened = (
         audit(publish(tmp_path / str(len(more)), run_once(*settings, *more))) for more in ((), (weak,))
     )
-    assert (strong.verdict, weakened.verdict) == ("clean", "clean")
+    assert (strong.verdict, weakened.verdict) == ("consistent", "consistent")
     assert len(limits_of(weakened)) == len(limits_of(strong)) + 1 == 1
     weakened.findings.leave_open("anything")
     assert warnings_of(limits_of(weakened))[0] in as_text(weakened)
@@ -477,7 +477,7 @@ def test_private_data_and_tolerant_arithmetic_pass_only_the_chain_only_audit(
 ) -> None:
     """Their gradients cannot be reproduced bit for bit, so an audit that recomputes them is inconclusive."""
     folder = publish(tmp_path / "run", run_once(override, "protocol.steps=2"))
-    assert audit(folder).verdict == "clean"
+    assert audit(folder).verdict == "consistent"
     outcome = audit(folder, 1)
     assert (outcome.verdict, outcome.exit_status) == ("not derived", 2)
 
@@ -487,7 +487,7 @@ def test_an_audit_with_another_numpy_version_is_inconclusive_and_suggests_portab
 ) -> None:
     monkeypatch.setattr(learning.np, "__version__", "0.1")
     outcome = audit(run_folder, 1)
-    assert outcome.verdict == "not derived"
+    assert outcome.verdict == "other arithmetic"
     assert left_open(outcome)[0] == "other_arithmetic"
     assert "protocol.arithmetic.name: portable" in as_text(outcome)
 
@@ -547,7 +547,7 @@ def test_a_missing_or_damaged_file_is_never_clean(damage: str, run_folder: Path,
     for name in ("manifest.json", "deployment.json", "chain.jsonl.gz", "model.npy", "optimiser.bin"):
         forger = Forger(run_folder, tmp_path / name)
         DAMAGES[damage](forger.folder / name)
-        assert audit(forger.folder).verdict != "clean"
+        assert audit(forger.folder).exit_status != 0
 
 
 def in_the_first_block(**fields: Any) -> Callable[[Forger], Any]:
@@ -608,7 +608,7 @@ def test_a_random_flipped_bit_in_any_authenticated_file_is_never_clean(run_folde
             forger = Forger(run_folder, tmp_path / f"{name}-{trial}")
             at, bit = int(rng.integers(10, len(data) - 8)), int(rng.integers(8))
             forger.bytes_of(name, lambda copy, at=at, bit=bit: copy.__setitem__(at, copy[at] ^ 1 << bit))
-            assert audit(forger.folder).verdict != "clean", (name, at, bit)
+            assert audit(forger.folder).exit_status != 0, (name, at, bit)
 
 
 @pytest.mark.parametrize(

@@ -311,7 +311,7 @@ def test_a_non_members_transaction_does_not_enter_the_sidechain(tmp_path: Path) 
     """Gas is free there, and an included one would make the audit report a violation."""
     liar = f"adversaries=[{{name: '{__name__}:Guest', count: 1}}]"
     result = build_run("protocol.anchoring.policy=epoch", "protocol.steps=1", liar).run()
-    assert audit(publish(tmp_path / "run", result)).verdict == "clean"
+    assert audit(publish(tmp_path / "run", result)).verdict == "consistent"
 
 
 def test_a_priority_fee_offered_on_the_sidechain_causes_no_violation(
@@ -338,7 +338,7 @@ def test_a_block_of_over_thirty_megabytes_of_transactions_can_be_audited(forger:
     sent = sum(receipt.sender == liar for block in run_once().blocks for receipt in block.receipts)
     long = job.calldata(Call(liar, "beacon", "dispute", (0, 1, bytes(1_600_000), b"", [])))
     calls = [signed(forger.folder, 0, sent + more, "beacon", long) for more in range(21)]
-    assert audit(forger.blocks(lambda lines: lines[-1]["calls"].extend(calls))).verdict == "clean"
+    assert audit(forger.blocks(lambda lines: lines[-1]["calls"].extend(calls))).verdict == "consistent"
 
 
 @pytest.mark.parametrize("forged", ["secret", "transcript"])
@@ -367,7 +367,7 @@ def test_a_block_with_millions_of_short_values_is_refused_within_3_gb_of_memory(
     values = b',"ab"' * 12_000_000
     block = b'{"calls":["ab"' + values + b'],"header":[1,1,1]}\n'
     (forger.folder / "chain.jsonl.gz").write_bytes(gzip.compress(block, 1))
-    status, _, memory_gb = audit_alone(forger.folder)
+    status, _, memory_gb = audit_alone(forger.folder, "--level", "0")
     assert status == 2
     assert memory_gb < 3  # it took 7
 
@@ -428,8 +428,8 @@ def test_a_chain_cut_before_the_last_verdict_fails_the_audit(closes: int, tmp_pa
         lambda lines: lines.__setitem__(slice(closed[0] - 1, None), much_later)
     )
     assert audit(cut).verdict == "not derived"
-    assert audit(cut, head=audit(cut).head).verdict == ("clean" if closes else "not derived")
-    assert audit(cut, 1).verdict != "clean"
+    assert audit(cut, head=audit(cut).head).verdict == ("consistent" if closes else "not derived")
+    assert audit(cut, 1).exit_status != 0
 
 
 def test_a_chain_cut_within_the_final_dispute_window_fails_the_audit(forger: Forger) -> None:

@@ -51,6 +51,6 @@ def test_the_last_confirmed_weights_are_not_the_result_if_a_later_tally_rejects_
 def test_the_export_has_the_result_and_does_not_point_to_the_settled_weights(tmp_path, capfd):
     pytest.importorskip("safetensors")
     folder = publish(tmp_path / "run", calm_run(*LAST_STEP)[1])
-    assert main(["export", str(folder), str(tmp_path / "model")]) == 0
+    assert main(["export", "--level", "0", str(folder), str(tmp_path / "model")]) == 0
     assert "--settled" not in capfd.readouterr().out
     assert audit(folder, 2, model=tmp_path / "model").verdict == "clean"

@@ -93,7 +93,7 @@ def test_a_silent_validator_does_not_incriminate_a_peer_banned_for_being_offline
     result = world.run()
     assert "Unchecked" in {event.name for block in result.blocks for event in block.events}
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
-    assert [audit(folder, level, head=head).verdict for level in (0, 2)] == ["clean", "clean"]
+    assert [audit(folder, level, head=head).verdict for level in (0, 2)] == ["consistent", "clean"]
 
 
 @pytest.mark.parametrize("convicted", [0, 1])

@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from simdfl.auditing.inspection import EXIT_STATUS
+from simdfl.auditing.verdicts import EXIT_STATUS
 
 ROOT = Path(__file__).resolve().parents[2]
 SCENARIO = """name: long

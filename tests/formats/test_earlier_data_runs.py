@@ -41,7 +41,7 @@ def test_an_audit_at_level_2_finds_what_its_own_release_found(name):
 @pytest.mark.parametrize("name", READ)
 def test_it_is_exported(name, tmp_path):
     tensors = pytest.importorskip("safetensors.numpy")
-    assert main(["export", str(HERE / name), str(tmp_path / "model")]) == 0
+    assert main(["export", "--level", "0", str(HERE / name), str(tmp_path / "model")]) == 0
     features, classes, _ = READ[name]
     exported = tensors.load_file(tmp_path / "model/model.safetensors")
     assert sum(one.size for one in exported.values()) == (len(features) + 1) * len(classes)

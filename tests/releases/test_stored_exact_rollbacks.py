@@ -11,4 +11,4 @@ from tests.support.audited_run import audit
 def test_it_is_clean_with_the_same_steps_undone(level):
     head = "f316591f14b7a60c02e7bfa9c9cde5a5f9ecbad6f0b75cbc623530c5b058188d"
     outcome = audit(Path(__file__).parent / "exact_rollbacks", level, head=head)
-    assert (outcome.verdict, outcome.undoing.undone) == ("clean", [[2, 3], [7, 7]])
+    assert (outcome.verdict, outcome.undoing.undone) == ("clean" if level else "consistent", [[2, 3], [7, 7]])

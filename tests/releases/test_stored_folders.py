@@ -97,8 +97,19 @@ def test_an_audit_finds_what_its_own_release_found(file):
     now = as_record(inspect(Request(folder, then["level"], coin=then["coin"], head=then["head"])))
     if then["level"]:
         require_same_bits(now)
+    elif then["verdict"] == "clean":  # its word for a level that recomputes nothing
+        then["verdict"] = "consistent"
     assert {name: now[name] for name in FOUND} == {name: then[name] for name in FOUND}
     assert then.keys() <= now.keys()
+
+
+@pytest.mark.parametrize("level", [0, 1])
+def test_a_clean_certificate_of_a_lower_level_verifies_as_consistent(level, capsys):
+    file = HERE / f"f224f92b/level-{level}.certificate.json"
+    assert json.loads(file.read_text())["statement"]["verdict"] == "clean"
+    assert main(["verify-certificate", str(file), "--folder", str(HERE / "e16f1ee8/run")]) == 0
+    said = capsys.readouterr().out
+    assert (f"consistent at level {level}" in said, "clean" in said) == (True, False)
 
 
 def test_a_certificate_is_verified_against_its_folder(stored, capsys):

@@ -11,7 +11,7 @@ import yaml
 from simdfl import __version__
 from simdfl.auditing.exported import STATEMENT, Exported
 from simdfl.auditing.inspection import Outcome
-from simdfl.auditing.report import as_record, as_text, reach_of, verdict_in_words
+from simdfl.auditing.report import as_record, as_text, reach_of
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.pretrained.hub import HUB_NAME
 from simdfl.results.export.trained import Trained
@@ -62,7 +62,7 @@ def settled_advice(outcome: Outcome | None) -> list[str]:
     """Return the sentence that points to the settled weights, if a conviction came too late for these."""
     if outcome is None or (undoing := outcome.undoing) is None or undoing.is_of_settled or not undoing.is_late:
         return []
-    if outcome.verdict == "clean" and outcome.request.level == 2:  # all their gradients are known to be valid
+    if outcome.verdict == "clean":  # all their gradients are known to be valid
         return []
     step = undoing.settled_step
     which = f"those with which step {step} began" if step else "still untrained, as the job was too short"
@@ -109,10 +109,10 @@ def _evaluation(trained: Trained) -> str:
 def _audit(outcome: Outcome) -> list[str]:
     settled = " --settled" if outcome.request.settled else ""
     record = as_record(outcome)
-    verdict = f"Verdict: **{verdict_in_words(record)}**, at level {outcome.request.level}."
+    verdict = f"Verdict: **{outcome.verdict}**, at level {outcome.request.level}."
     return [
         " ".join([verdict, *(reach_of(record) if outcome.is_derived else ()), "The report:"]),
         _block("text", as_text(outcome)),
         "Anybody can edit this card. This checks the run's folder, and ties these files to its chain:",
-        _block("sh", f"simdfl audit RUN --level 2 --model THIS_FOLDER --head {outcome.head}{settled}"),
+        _block("sh", f"simdfl audit RUN --model THIS_FOLDER --head {outcome.head}{settled}"),
     ]

@@ -16,7 +16,7 @@ from simdfl.auditing.command import check_head, inspect_in_time, provided_by
 from simdfl.auditing.exported import ADAPTER_CONFIG, CARD, STATEMENT, exported, subjects
 from simdfl.auditing.inspection import FINAL_FILES, NOTHING_SETTLED, SETTLED_FILES, Outcome, Request
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import as_record, as_text, reach_of, verdict_in_words
+from simdfl.auditing.report import as_record, as_text, reach_of
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.pretrained.hub import library
 from simdfl.results.export.card import make_card, settled_advice
@@ -39,7 +39,7 @@ def export_folder(arguments: Namespace) -> int:
     if has_chain(folder):
         request = Request(
             folder,
-            arguments.level,
+            2 if arguments.level is None else arguments.level,
             coin=fresh_seed(),
             head=arguments.head or "",
             provided=provided,
@@ -63,9 +63,13 @@ def _what_was_exported(out: Path, names: list[str], outcome: Outcome | None) -> 
         return [f"{place} Its card says: not audited."]
     record = as_record(outcome)
     lines = settled_advice(outcome)
-    lines.append(f"{place} Its card says: {verdict_in_words(record)} at level {outcome.request.level}.")
+    lines.append(f"{place} Its card says: {outcome.verdict} at level {outcome.request.level}.")
     if outcome.is_derived:
         lines += reach_of(record)
+    else:
+        lines += [f"Not derived: {reason}" for reason in outcome.findings.not_derived]
+    if outcome.verdict_at_level_0 is not None:
+        lines.append(f"With --level 0, which recomputes nothing, it would say: {outcome.verdict_at_level_0}.")
     if outcome.undoing is not None:
         lines += replace(outcome.undoing, is_late=False).sentences()  # the advice has said that
     return lines

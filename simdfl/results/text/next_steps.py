@@ -55,20 +55,28 @@ def is_published(folder: Path) -> bool:
 
 
 def audit_command(place: str, tables: RunTables) -> str:
-    """Return the fullest audit that anybody can make of the run at `place`."""
-    level = " --level 2" if anybody_can_recompute(tables) else ""
+    """Return the fullest audit of the run at `place` that needs nothing but its folder."""
+    level = "" if _can_be_recomputed(tables) else " --level 0"
     return f"simdfl audit {place}{level} --head {tables.about(tables.main)['head']}"
 
 
 def anybody_can_recompute(tables: RunTables) -> bool:
     """Return whether level 2 works on any machine, without the user's own code, files or private data."""
     settings = tables.settings(tables.main)
+    names_files = any(key.startswith("learning.") and key.endswith(".path") for key in settings)
+    return (
+        _can_be_recomputed(tables) and settings.get("protocol.arithmetic.name") == "portable" and not names_files
+    )
+
+
+def _can_be_recomputed(tables: RunTables) -> bool:
+    """Return whether level 2 works on the run's machine, without ``--trust-code`` or ``--base``."""
+    settings = tables.settings(tables.main)
     names = [str(name) for key, name in settings.items() if key.startswith("learning.") and key.endswith(".name")]
     return (
-        settings.get("protocol.arithmetic.name") == "portable"
+        settings.get("protocol.arithmetic.name") != "tolerant"
         and settings.get("learning.privacy.data") == "public"
         and not any(":" in name or name == "pretrained" for name in names)
-        and not any(key.startswith("learning.") and key.endswith(".path") for key in settings)
     )
 
 

@@ -84,7 +84,7 @@ def test_a_machine_that_computes_other_bits_blames_no_peer(monkeypatch):
     update = Optimiser.update
     monkeypatch.setattr(Optimiser, "update", lambda *given: update(*given[:3], given[3] * np.float32(1.001)))
     outcome = audit(RUN, 2, head=VECTORS["head"])
-    assert (outcome.verdict, left_open(outcome)) == ("not derived", ["other_arithmetic"])
+    assert (outcome.verdict, left_open(outcome)) == ("other arithmetic", ["other_arithmetic"])
     assert "any machine" not in as_text(outcome)
 
 

@@ -39,8 +39,8 @@ if __name__ == "__main__":
     assert len(run.removals) > 0
     assert offered("figure-of-run") <= set(run.figures)
     assert simdfl.load(run.save("new")).digest == run.digest
-    assert simdfl.audit("new", level=0, head=run.head).verdict == "clean"
-    assert simdfl.audit("run", head=Path("head.txt").read_text().strip()).verdict == "derived with lies"
+    assert simdfl.audit("new", level=0, head=run.head).verdict == "consistent"
+    assert simdfl.audit("run", 0, head=Path("head.txt").read_text().strip()).verdict == "derived with lies"
 
     check_rule(make_rule(middle, {}, n=9, b=2), n=9, d=5)
     own = {

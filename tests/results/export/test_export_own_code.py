@@ -136,7 +136,7 @@ def test_a_run_that_binds_no_code_is_exported_with_trusted_code_only(code, tmp_p
 
 def test_an_export_holds_the_modules_tensors_and_training_goes_on_from_it(run, folder, code, tmp_path):
     out = tmp_path / "out"
-    assert main(["export", str(folder), str(out), "--trust-code", str(code)]) == 0
+    assert main(["export", "--level", "0", str(folder), str(out), "--trust-code", str(code)]) == 0
     tensors = load_file(out / "model.safetensors")
     assert np.array_equal(tensors["last.kernel"], run.weights.last.kernel[...])
     assert np.array_equal(tensors["norm.mean"], run.weights.norm.mean[...])

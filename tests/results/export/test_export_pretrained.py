@@ -47,7 +47,12 @@ def run(place, base):
 
 @pytest.fixture(scope="module")
 def export(place, base, run):
-    assert main(["export", str(place / "run"), str(place / "out"), "--base", base, "--head", run.head]) == 0
+    assert (
+        main(
+            ["export", "--level", "0", str(place / "run"), str(place / "out"), "--base", base, "--head", run.head]
+        )
+        == 0
+    )
     return place / "out"
 
 
@@ -103,7 +108,7 @@ def test_the_export_is_a_peft_adapter_with_a_card_and_a_statement(place, run, ex
 
 
 def test_an_audit_ties_the_export_to_the_chain(place, base, export, capsys):
-    assert main(["audit", str(place / "run"), "--model", str(export), "--base", base]) == 0
+    assert main(["audit", "--level", "0", str(place / "run"), "--model", str(export), "--base", base]) == 0
     assert "exported model" in capsys.readouterr().out
 
 
@@ -160,7 +165,7 @@ def test_nothing_is_exported_over_other_files_or_from_forged_weights(place, base
     assert (export / "README.md").read_bytes() == before
     forged = shutil.copytree(place / "run", tmp_path / "forged")
     np.save(forged / "model.npy", 2 * np.load(forged / "model.npy"))
-    assert main(["export", str(forged), str(tmp_path / "out"), "--base", base]) == 1
+    assert main(["export", "--level", "0", str(forged), str(tmp_path / "out"), "--base", base]) == 1
     assert [path.name for path in tmp_path.iterdir()] == ["forged"]
 
 
@@ -181,7 +186,7 @@ def tuned_at_a_server(base, folder, revision=None):
 
 
 def card_of(folder, *options):
-    assert main(["export", str(folder / "run"), str(folder / "out"), *options]) == 0
+    assert main(["export", "--level", "0", str(folder / "run"), str(folder / "out"), *options]) == 0
     _, metadata, card = (folder / "out" / "README.md").read_text("utf-8").split("---\n", 2)
     return yaml.safe_load(metadata), card
 

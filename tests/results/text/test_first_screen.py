@@ -22,7 +22,7 @@ from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.text.attack_cost import attack_free_run
 from simdfl.results.text.first_screen import height, print_run
 from simdfl.results.text.headline import cost, finding
-from simdfl.results.text.next_steps import after_run
+from simdfl.results.text.next_steps import after_run, anybody_can_recompute
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.run_sentences import leading, setting_sentence
 from simdfl.results.text.run_sheets import outcome_sheet
@@ -247,14 +247,17 @@ def test_only_a_baseline_that_asks_for_portable_arithmetic_hears_of_its_limit():
     [
         {},
         {"protocol.arithmetic.name": "exact"},
+        {"protocol.arithmetic.name": "tolerant"},
         {"learning.model.name": "mine:net"},
         {"learning.privacy.data": "private"},
     ],
 )
-def test_level_2_is_suggested_where_anybody_can_run_it(tmp_path, obstacle):
+def test_level_0_is_suggested_only_where_the_folder_cannot_be_recomputed(tmp_path, obstacle):
     (tmp_path / "manifest.json").touch()
     tables = with_settings(small_tables(), "main", {"protocol.arithmetic.name": "portable"} | obstacle)
-    assert ("--level 2" in after_run(tmp_path, tables)[-1]) == (not obstacle)
+    level = re.search(r"--level (\d)", after_run(tmp_path, tables)[-1])
+    assert (level and level[1]) == (None if set(obstacle.values()) <= {"exact"} else "0")
+    assert anybody_can_recompute(tables) == (not obstacle)
 
 
 def test_a_curve_is_level_from_its_last_evaluation_until_the_attack():

@@ -127,7 +127,7 @@ def test_an_audit_computes_in_jax_unless_the_manifest_names_torch(attacked, stat
 
 def test_an_export_loads_into_the_class_and_starts_a_run_if_its_frozen_tensors_fit(attacked, tmp_path):
     run, folder = attacked
-    main(["export", str(folder), str(tmp_path / "out"), "--trust-code", nets.__file__])
+    main(["export", "--level", "0", str(folder), str(tmp_path / "out"), "--trust-code", nets.__file__])
     module, file = nets.Cnn(10), tmp_path / "out" / "model.safetensors"
     module.load_state_dict(load_file(file))
     torch.testing.assert_close(module.state_dict(), run.weights.state_dict(), atol=0, rtol=0)

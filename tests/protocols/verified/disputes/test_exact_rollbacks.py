@@ -83,7 +83,7 @@ def test_without_a_majority_a_dispute_shields_no_gradient_and_nobody_is_slashed(
     assert (result.removals, 9 in rested(world)) == ([], True)
     for level in (0, 2):
         outcome = audit_with_head(tmp_path / str(level), result, level)
-        assert (outcome.verdict, outcome.undoing.invalid_undone) == ("clean", 1)
+        assert (outcome.verdict, outcome.undoing.invalid_undone) == ("clean" if level else "consistent", 1)
 
 
 class BannedFirst(SignFlip):

@@ -165,7 +165,7 @@ def test_checkers_and_rollbacks_leave_a_clean_model_that_an_audit_confirms(tmp_p
     result = job(GRACE, "protocol.rollback_steps=auto", f"adversaries=[{strike}, {{name: staller, count: 1}}]")
     assert [row["byzantine"] for row in result.removals] == [True]
     write_publication(tmp_path, result)
-    assert audit(tmp_path, head=result.blocks[-1].hash.hex()).verdict == "clean"
+    assert audit(tmp_path, head=result.blocks[-1].hash.hex()).verdict == "consistent"
 
 
 def test_the_bound_includes_the_pauses_if_a_quorum_needs_byzantine_peers():

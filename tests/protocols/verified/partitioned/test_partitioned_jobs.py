@@ -50,7 +50,8 @@ def test_an_honest_job_with_any_supported_feature_needs_no_fallback_to_whole_upd
     assert weights_agree(world, result)
     assert bool(events(world, "Joined")) == (feature == "newcomer")
     assert bool(events(world, "Accused")) == (feature == "canaries")
-    assert audit_with_head(tmp_path / "run", result, 0 if feature == "private data" else 2).verdict == "clean"
+    level, verdict = (0, "consistent") if feature == "private data" else (2, "clean")
+    assert audit_with_head(tmp_path / "run", result, level).verdict == verdict
     assert (tmp_path / "run/headers.bin").exists() == (feature != "private data")
 
 

@@ -512,7 +512,7 @@ def test_the_last_anchor_waits_a_limited_time_for_an_adjourned_dispute(
     paid = {event.fields["peer"] for event in base_events(world) if event.name == "Withdrawn"}
     assert paid >= world.honest - {case["suspect"]}
     assert (case["suspect"] in paid) == is_paid
-    assert inspect(Request(tmp_path, head=result.base_blocks[-1].hash.hex())).verdict == "clean"
+    assert inspect(Request(tmp_path, head=result.base_blocks[-1].hash.hex())).verdict == "consistent"
 
 
 @pytest.mark.slow

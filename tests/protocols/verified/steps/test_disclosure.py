@@ -44,5 +44,5 @@ def test_a_run_on_public_data_reports_no_fraction_of_disclosed_samples():
 def test_aggregates_of_private_data_are_stored_only_on_request_and_change_no_verdict(is_asked, tmp_path):
     _, result = run_small(PRIVATE, "protocol.steps=3", f"output.private_aggregates={is_asked}")
     assert left_open(audit_with_head(tmp_path / "1", result, 1)) == ["private_data"]
-    assert audit_with_head(tmp_path / "0", result, 0).verdict == "clean"
+    assert audit_with_head(tmp_path / "0", result, 0).verdict == "consistent"
     assert (tmp_path / "0/aggregates.f32").stat().st_size == is_asked * 3 * 4 * len(result.params)

@@ -92,7 +92,7 @@ def _attacks_beacon(name: str) -> bool:
     from simdfl.peers.behaviour import Byzantine, attack_decides
 
     try:
-        attack = find("attack", name, {}, Byzantine)
+        attack: object = find("attack", name, {}, Byzantine)
     except UserError:  # its run reports that
         return False
     return isinstance(attack, type) and any(attack_decides(attack, decision) for decision in STEERING)

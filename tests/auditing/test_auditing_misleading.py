@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 from typing import Any
@@ -72,9 +73,11 @@ def test_the_audit_refuses_a_manifest_with_a_lone_carriage_return(tmp_path: Path
     folder = publish(tmp_path / "run", result)
     text = (folder / "manifest.json").read_text()
     shown = '        "name": "synthetic"'
-    usual = shown + ',\n        "params": {\n          "n_train": 1\n        }'
-    assert usual in text
-    (folder / "manifest.json").write_bytes(text.replace(usual, '"params":{"n_train":1},\r' + shown).encode())
+    usual = re.search(shown + r',\n +"params": (\{.*?\})', text, re.DOTALL)
+    assert usual is not None
+    assert json.loads(usual[1])["n_train"] == 1
+    hidden = f'"params":{"".join(usual[1].split())},\r{shown}'
+    (folder / "manifest.json").write_bytes(text.replace(usual[0], hidden).encode())
     assert audit(folder, 2, head=result.blocks[-1].hash.hex()).verdict == "not derived"
     (folder / "manifest.json").write_bytes(text.replace("\n", "\r\n").encode())  # as on Windows
     assert audit(folder, 2).verdict == "clean"

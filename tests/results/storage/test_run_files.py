@@ -57,9 +57,12 @@ def test_a_repeated_run_leaves_what_a_first_one_writes(tmp_path, blank_pictures)
     assert files_in(again.save(folder)) == files_in(again.save(tmp_path / "fresh")) | set(OWN)
 
 
-@pytest.mark.parametrize("run", ["resolved/run", "sums_and_rollback/run", "early_tables/site_names", "live/run"])
+@pytest.mark.parametrize(
+    "run",
+    ["resolved/run", "sums_and_rollback", "early_tables/site_names", "b52e0420/anchored", "b52e0420/eventful"],
+)
 def test_every_file_of_a_stored_run_is_known(run):
-    assert {file.as_posix() for file in written_files(RELEASES / run)} == files_in(RELEASES / run)
+    assert {file.as_posix() for file in written_files(RELEASES / run)} == files_in(RELEASES / run) != set()
 
 
 def test_a_folder_of_an_earlier_revision_is_never_written_into(tmp_path):

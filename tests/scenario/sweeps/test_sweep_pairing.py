@@ -8,6 +8,7 @@ import simdfl
 from adversaries import ADVERSARIES
 from adversaries.families import FAMILIES
 from simdfl.peers.behaviour import Byzantine, attack_decides
+from simdfl.protocols.node import Node
 from simdfl.scenario.from_python import plan_given
 from simdfl.scenario.inert_keys import inert_keys
 from simdfl.scenario.load import loads, published
@@ -25,6 +26,14 @@ class Withholds(Byzantine):
 class Doubles(Byzantine):
     def craft(self, turn):
         return 2 * turn.own_gradient()
+
+
+class NeverDraws(Node):
+    pattern = "all"
+    has_beacon = True
+
+    def run(self):
+        yield from ()
 
 
 def plan(base=BASE, **keys):
@@ -50,6 +59,10 @@ def test_no_protocol_or_twin_gets_a_key_without_effect():
     made = plan(grid={"protocol.name": ["verified", "btard", "all_reduce", "committee", "gossip_sgd"]})
     assert [run.scenario.beacon.paired for run in made.runs] == [True, True, False, False, False]
     assert not any("beacon.paired" in dict(inert_keys(scenario)) for scenario in made.jobs.values())
+
+
+def test_a_node_does_not_get_a_key_that_its_run_may_never_use():
+    assert pairing(BASE | {"protocol": {"name": NeverDraws}}) == [False]
 
 
 def test_named_twins_are_paired_by_their_own_protocol():

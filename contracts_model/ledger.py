@@ -31,6 +31,8 @@ ADVANCE_GAS, LOCK_GAS, OPENING_GAS, DRAW_GAS = 50_000, 70_000, 100_000, 5_000
 """Lower bounds on gas, for refunds: to end an overdue phase, to lock an output, to open a step, and per
 validator.
 """
+DELAY_SHARE = 16
+"""All delays of graces together take at most the running time of the job divided by this."""
 OBJECTION = bytes(32)
 """In place of a header's digest: an owner's refusal to endorse a sum, or the result of SUM without a quorum."""
 
@@ -109,7 +111,8 @@ class StepLedger(Contract):
     agreed = Variable()  # where phases wait for that: the last round whose weights are confirmed
     endorsements = Mapping(keys=2)  # step, digest of a header -> votes
     summed = Variable()  # the last round whose sum was accepted
-    locked_s = Variable()  # in a job with a grace: the time of the last lock
+    locked_s = Variable()  # in a job with a grace: the time of the last lock; later while a grace is delayed
+    delays_paid_s = Variable()  # in a job with a grace: the time from which the next delay is saved up
     patience_ms = Variable()  # in a job with a grace: how long COMMIT and REVEAL wait at least for a gradient
     absence: Absence
     court: _Court
@@ -161,6 +164,11 @@ class StepLedger(Contract):
     def is_unchecked(self, step: int, peer: int) -> bool:
         """Return whether a gradient was sampled for a validator that did not attest."""
         return peer in self.unchecked[step]
+
+    @linked
+    def steps_worked(self, peer: int) -> int:
+        """Return in how many steps a peer has acted since it last withdrew."""
+        return (self.work[peer] or Work()).steps
 
     def deciders(self) -> int:
         """Return the active set at this step's lock, less the banned (a view): it has an honest majority.
@@ -309,6 +317,25 @@ class StepLedger(Contract):
         peer = self.registry.member(ctx)
         require(peer in self.awaited, "not at work, or it has acted already")
         self.log(ctx, "ChecksDeferred", step=step, peer=peer)
+
+    @external
+    def delay_grace(self, ctx: Context, step: Uint, seconds: Uint) -> None:
+        """Ask for at least `seconds` from the beginning of COMMIT, to download the weights and commit.
+
+        Links that are never idle leave a peer no other way to catch up. The chain cannot tell who is behind, so
+        all peers share one budget, which grows with the job's running time. The grace then begins no earlier than
+        that budget allows, and the lock charges what was used. The usual deadline still holds.
+        """
+        clock, terms = self.clock, self.terms
+        require(terms.grace_percent and terms.eases_returns, "no grace to delay")
+        require(clock.phase == Phase.COMMIT and step == clock.round - 1, "not in the commit phase of this step")
+        require(self.registry.member(ctx) in self.awaited, "not at work, or it has acted already")
+        saved_s = (clock.began_s - self.delays_paid_s) // DELAY_SHARE
+        require(saved_s >= seconds and saved_s > terms.work_s, "the job has not saved up that much time")
+        self.locked_s = clock.began_s + saved_s - terms.work_s  # a grace begins `work_s` after this
+        deadline_s = clock.began_s + min(saved_s + terms.least_grace_s, terms.commit_s)
+        if deadline_s > clock.deadline_s:  # the grace has begun
+            self.move_deadline(ctx, deadline_s)
 
     def _end_commit_if_complete(self, ctx: Context) -> None:
         if not self.awaited.mask():

@@ -53,6 +53,13 @@ class Roster(NamedTuple):
     liars: int
 
 
+class Strikes(NamedTuple):
+    """At a peer's last undelivered gradient: the steps of work that clear its record, and those it had worked."""
+
+    owed: int = 0
+    worked: int = 0
+
+
 class _Ledger(Protocol):
     """What the registry calls of the ledger."""
 
@@ -86,7 +93,7 @@ class Registry(Contract):
     known = PeerSet()  # who is, or was, in the active set
     newcomers = Variable()  # how many of them are not founders
     returns_from = Mapping()  # peer -> the first step in which it can end another suspension
-    strikes = Mapping()  # peer -> how often its gradient has not arrived, in a job with a grace
+    strikes = Mapping(empty=None)  # peer -> Strikes, in a job with a grace
     debts = Mapping()  # peer -> what its late secrets have cost, wei
     absence: Absence
     ledger: _Ledger

@@ -18,6 +18,8 @@ STAGE_S = 1.0
 LINK_ALLOWANCE = 4.0
 """With a grace, an exchange waits for its last messages this many times as long as its quorum has needed. Links
 differ far more than devices, and leaving one out costs its peer's data for many steps, or a fallback."""
+LAG_MARGIN = 1.25
+"""Where peers have data of their own, the least grace grows by this multiple of the slowest peer's lag."""
 TICK_S = 1.0
 """Resolution of block timestamps."""
 
@@ -51,6 +53,10 @@ FIRST_REQUEST_PAUSES = 0.5
 """Earliest such request, as a fraction of the pause between requests."""
 FAR_BEHIND = 2
 """Lag in steps from which a peer syncs from a checkpoint, unless the missing gradients download faster."""
+OUTRUN_STEPS = 4
+"""Steps for which a peer tries in vain to catch up, before it asks a job with a grace to wait."""
+RETURN_STEPS = 3
+"""Steps within which a peer that has reported back is at work: its transaction can miss one lock."""
 PROMPT_ONCE_IN = 4
 """A requester of checkpoints gets normal priority once in this multiple of the time to serve all peers."""
 BACKLOG_SHARE = 1 / 8

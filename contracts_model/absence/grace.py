@@ -11,13 +11,16 @@ missing it never costs stake::
 from __future__ import annotations
 
 from contracts_model.absence.pause import Pause
-from contracts_model.ledger import Clock
+from contracts_model.ledger import DELAY_SHARE, Clock
+from contracts_model.registry import Strikes
 from contracts_model.runtime import Context
 from contracts_model.storage import members
 from contracts_model.terms import Phase
 
 MOST_DOUBLINGS = 32
 """So many outlast any job, and keep a step's number within a word."""
+STRIKE_WINDOWS = 2
+"""Dispute windows of work that wear one strike off: as many as the first strike suspends a peer for."""
 
 
 class Grace(Pause):
@@ -84,8 +87,19 @@ class Grace(Pause):
 
     def at_lock(self, ctx: Context, silent: int) -> int:
         """Return the silent peers if they can be spared."""
+        if self._terms.eases_returns:
+            self._charge_delay(ctx.timestamp_s)
         self._ledger.locked_s = ctx.timestamp_s
         return silent if silent and self._can_spare(silent) else 0
+
+    def _charge_delay(self, now_s: int) -> None:
+        """Open the budget of ``delay_grace`` at the first lock; later, take from it what a delay has used."""
+        ledger, clock, locked_s = self._ledger, self._ledger.clock, int(self._ledger.locked_s)
+        if not clock.round:
+            ledger.delays_paid_s = now_s
+        elif locked_s > clock.began_s:
+            used_s = min(now_s, locked_s + self._terms.work_s) - clock.began_s
+            ledger.delays_paid_s += DELAY_SHARE * used_s
 
     def _can_spare(self, peers: int) -> bool:
         """Return whether the honest ones among the other peers can make a quorum alone."""
@@ -100,13 +114,20 @@ class Grace(Pause):
         return undelivered
 
     def _strike(self, peers: int) -> None:
-        """Keep each of them out for twice as long as the last time, beginning with two dispute windows.
+        """Keep each of them out for two dispute windows, doubled for each earlier strike that has not worn off.
 
-        If they are more than b, some are honest and the network is to blame.
+        Only work wears strikes off, so a staller gains nothing by waiting. If the peers are more than b, some are
+        honest and the network is to blame.
         """
         registry, clock = self._registry, self._ledger.clock
         if peers.bit_count() > clock.liars:
             return
+        strike_steps = STRIKE_WINDOWS * self._terms.window
         for peer in members(peers):
-            strikes = registry.strikes[peer] = min(registry.strikes[peer] + 1, MOST_DOUBLINGS)
-            registry.returns_from[peer] = clock.round + (self._terms.window << strikes)
+            before = registry.strikes[peer] or Strikes()
+            worked = self._ledger.steps_worked(peer) if self._terms.eases_returns else 0
+            delivered = max(0, worked - before.worked - 1)  # a withdrawal restarts the count of steps
+            owed = min(max(0, before.owed - delivered) + strike_steps, MOST_DOUBLINGS * strike_steps)
+            registry.strikes[peer] = Strikes(owed, worked)
+            doublings = (owed + strike_steps - 1) // strike_steps
+            registry.returns_from[peer] = clock.round + (self._terms.window << doublings)

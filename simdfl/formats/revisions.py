@@ -42,6 +42,9 @@ AS_IN_SCRIPTS = "0.9.0.dev5"
 RESOLVED = "0.10.0.dev0"
 """The revision from which a run records every setting as it was resolved."""
 
+SAFE_DEFAULTS = "0.10.0.dev1"
+"""The revision from which a verified job is safe by default, and its grace does not wear honest peers out."""
+
 REVISIONS = (
     FIRST,
     AS_LIBRARIES_DO,
@@ -54,6 +57,7 @@ REVISIONS = (
     PROGRESS,
     AS_IN_SCRIPTS,
     RESOLVED,
+    SAFE_DEFAULTS,
 )
 """All that an audit can execute, oldest first. The last is :data:`simdfl.REVISION`."""
 

@@ -7,7 +7,15 @@ from dataclasses import dataclass
 from typing import Any
 
 from simdfl.formats.defaults import Settings, complete_parameters, recorded_parameters
-from simdfl.formats.revisions import EXACT_ROLLBACKS, FIRST, PROGRESS, RESOLVED, REVISIONS, is_before
+from simdfl.formats.revisions import (
+    EXACT_ROLLBACKS,
+    FIRST,
+    PROGRESS,
+    RESOLVED,
+    REVISIONS,
+    SAFE_DEFAULTS,
+    is_before,
+)
 
 
 @dataclass(frozen=True)
@@ -28,7 +36,13 @@ class Rules:
         return {
             "tallies_disputes": not is_before(self.revision, EXACT_ROLLBACKS),
             "has_patience": not is_before(self.revision, PROGRESS),
+            "eases_returns": not is_before(self.revision, SAFE_DEFAULTS),
         }
+
+    @property
+    def of_exclusions(self) -> dict[str, bool]:
+        """The keywords of :func:`~simdfl.auditing.exclusions.excludes_too_many`."""
+        return {"excuses_grace": not is_before(self.revision, SAFE_DEFAULTS)}
 
     @property
     def of_task(self) -> dict[str, Any]:

@@ -125,6 +125,8 @@ class Play:
             d.call(self.peer(), "ledger.probe", step, h("probe"))
         if self.random.random() < 0.1:
             d.call(self.peer(), "ledger.defer_checks", abs(step + self.random.choice([-1, 0, 0, 0, 1])))
+        if d.terms.grace_percent and self.random.random() < 0.2:
+            d.call(self.peer(), "ledger.delay_grace", step, self.random.choice([0, 1, 3, 2**255]))
 
     def endorse(self) -> None:
         """Vote on a sum: mostly for the same header, and sometimes out of turn."""

@@ -19,6 +19,7 @@ from contracts_model.registry import Standing
 from contracts_model.rewards import payout_digest
 from tests.evm.anchorage import AnchorDouble, AnchorPlay
 from tests.evm.double import Double, EelsEvm, Measured, h
+from tests.support import grace_plays
 
 
 def play_job() -> list[Measured]:
@@ -90,6 +91,14 @@ def play_rest() -> list[Measured]:
     return job.rows[-1:]
 
 
+def play_delay() -> list[Measured]:
+    """Let a peer delay a grace."""
+    job = Double(EelsEvm(), **grace_plays.JOB).until_step(0)
+    job.now += 1000
+    job.until_step(1).do(0, "ledger.delay_grace", 1, 1)
+    return job.rows[-1:]
+
+
 def play_proofs() -> list[Measured]:
     """Prove all dealings of an epoch on chain."""
     return Double(EelsEvm(), n=6, proves_dealings=True).until_step(0).rows
@@ -119,7 +128,7 @@ def play_anchor() -> list[Measured]:
 def main() -> None:
     """Write the table."""
     above: dict[tuple[str, str], list[int]] = defaultdict(list)
-    plays = play_job, play_hidden, play_unchecked, play_rest, play_proofs, play_sum, play_anchor
+    plays = play_job, play_hidden, play_unchecked, play_rest, play_delay, play_proofs, play_sum, play_anchor
     for row in [row for play in plays for row in play()]:
         if row.outcome.succeeded:
             place = row.code, row.call.function

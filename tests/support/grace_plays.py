@@ -169,6 +169,30 @@ def each_undelivered_gradient_doubles_the_suspension(make):
         assert 7 in stage.until_step(returns_in + 1).awaited
 
 
+def suspension_after(stage, delivered):
+    """Let peer 7 deliver that many gradients and fail with the next; return its steps of suspension."""
+    for _ in range(delivered):
+        step_lacking(stage)
+    step_lacking(stage, 7)
+    began = stage.current
+    while not stage.call(7, "registry.keep_seat").succeeded:
+        step_lacking(stage)
+    suspended_steps = stage.current - began
+    step_lacking(stage)
+    return suspended_steps
+
+
+@play
+def two_windows_of_delivered_gradients_wear_one_strike_off(make):
+    """A strike costs four steps of work, and earlier work is no credit. What is left adds to the next strike.
+
+    A peer delivers one more gradient before its suspension begins, so it has worked 4, 3 and 5 steps in between.
+    """
+    stage = make(**JOB | {"steps": 60, "epoch_outputs": 61}).until_step(0)
+    suspensions = [suspension_after(stage, delivered) for delivered in (9, 3, 2, 4)]
+    assert suspensions == [2 * WINDOW, 2 * WINDOW, 4 * WINDOW, 2 * WINDOW]
+
+
 @play
 def exactly_b_undelivered_gradients_all_get_the_longer_suspension(make):
     stage = make(**JOB).until_step(0)
@@ -181,6 +205,53 @@ def more_than_b_undelivered_gradients_are_the_networks_fault(make):
     stage = make(**JOB).until_step(0)
     step_lacking(stage, 5, 6, 7)
     stage.do(7, "registry.keep_seat")
+
+
+def saved_up(make, saved_s):
+    """Return a job whose COMMIT of step 1 begins 16 times `saved_s` after its first lock."""
+    stage = make(**JOB).until_step(0).until_opening()
+    stage.now += 16 * saved_s
+    return stage.until_step(1)
+
+
+@play
+def a_peer_can_delay_the_grace_by_a_sixteenth_of_the_running_time(make):
+    stage = saved_up(make, 60)
+    stage.refuse("not saved up", 7, "ledger.delay_grace", 1, 61)
+    stage.refuse("not in the commit phase", 7, "ledger.delay_grace", 0, 20)
+    stage.do(7, "ledger.delay_grace", 1, 60)
+    stage.do(6, "ledger.delay_grace", 1, 1)
+    stage.commit(*range(6))
+    assert left_s(stage) == 60 + WORK_S // 4
+    stage.refuse("acted already", 0, "ledger.delay_grace", 1, 1)
+
+
+@play
+def a_delay_costs_the_time_that_it_has_used(make):
+    """Of 60 s, 32 s are used, in which two more are saved up."""
+    stage = saved_up(make, 60)
+    stage.do(7, "ledger.delay_grace", 1, 60)
+    commit_after(stage, 32, *range(8))
+    stage.reveal()
+    stage.refuse("not saved up", 7, "ledger.delay_grace", 2, 31)
+    stage.do(7, "ledger.delay_grace", 2, 30)
+    commit_after(stage, 80, *range(8))
+    stage.reveal()
+    stage.refuse("not saved up", 7, "ledger.delay_grace", 3, 1)  # 5 s are less than the work
+
+
+@play
+def a_grace_that_has_begun_is_delayed_too_but_not_beyond_the_usual_deadline(make):
+    for saved_s, expected_s in ((60, 60 + LEAST_S), (1000, PHASE_S)):
+        stage = saved_up(make, saved_s)
+        stage.commit(*range(6))
+        stage.do(7, "ledger.delay_grace", 1, 10)
+        assert left_s(stage) == expected_s
+
+
+@play
+def a_job_without_a_grace_has_none_to_delay(make):
+    make(**JOB | {"grace_percent": 0}).until_step(1).refuse("no grace", 7, "ledger.delay_grace", 1, 1)
 
 
 def skip_update(stage):

@@ -171,6 +171,7 @@ NOT_SHOWN: constant(uint256) = 4
 COURT_TAKES: constant(uint256) = 4
 QUARTERS: constant(uint256) = 4
 LATE_FACTOR: constant(uint256) = 3
+DELAY_SHARE: constant(uint256) = 16
 FORGETTING: constant(uint256) = 32
 MS: constant(uint256) = 1000
 ADVANCE_GAS: constant(uint256) = 50_000
@@ -211,6 +212,7 @@ agreed: uint256
 endorsements: HashMap[uint256, HashMap[bytes32, uint256]]
 summed: uint256
 locked_s: uint256
+delays_paid_s: uint256
 patience_ms: uint256
 
 
@@ -275,6 +277,12 @@ def is_running() -> bool:
     """Whether steps are being made."""
     word: uint256 = self.clock
     return (word >> 8) & M40 != 0 and (word & 255) not in [DONE, ABORTED]
+
+
+@external
+@view
+def steps_worked(peer: uint256) -> uint256:
+    return self.work[peer] >> 40
 
 
 @external
@@ -445,6 +453,22 @@ def defer_checks(step: uint256):
     log ChecksDeferred(step=step, peer=peer)
 
 
+@external
+def delay_grace(step: uint256, seconds: uint256):
+    """Ask for time to download the weights; all peers share one budget, which grows with the running time."""
+    c: Clock = self._clock()
+    assert TERMS.grace_percent != 0, "no grace to delay"
+    assert c.phase == COMMIT and step < c.round and step + 1 == c.round, "not in the commit phase of this step"
+    peer: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
+    assert self.awaited & (1 << peer) != 0, "not at work, or it has acted already"
+    saved: uint256 = (c.began - self.delays_paid_s) // DELAY_SHARE
+    assert saved >= seconds and saved > TERMS.work_s, "the job has not saved up that much time"
+    self.locked_s = c.began + saved - TERMS.work_s
+    deadline: uint256 = c.began + min(saved + TERMS.least_grace_s, TERMS.commit_s)
+    if deadline > c.deadline:
+        self._move_deadline(deadline)
+
+
 @internal
 def _end_commit():
     c: Clock = self._clock()
@@ -494,6 +518,7 @@ def _lock():
     at_work: uint256 = self.at_work
     silent: uint256 = self.awaited
     if TERMS.grace_percent != 0:
+        self._charge_delay(self._clock())
         self.locked_s = block.timestamp
     if silent != 0:
         self._note_unchecked(output, silent)
@@ -959,6 +984,15 @@ def _has_reports(c: Clock) -> bool:
 
 
 # ---- the grace: twin of contracts_model/absence/grace.py
+
+
+@internal
+def _charge_delay(c: Clock):
+    """Open the budget of `delay_grace` at the first lock; later, take from it what a delay has used."""
+    if c.round == 0:
+        self.delays_paid_s = block.timestamp
+    elif self.locked_s > c.began:
+        self.delays_paid_s += DELAY_SHARE * (min(block.timestamp, self.locked_s + TERMS.work_s) - c.began)
 
 
 @internal

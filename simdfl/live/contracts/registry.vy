@@ -13,6 +13,7 @@ interface Ledger:
     def phase() -> uint256: view
     def is_running() -> bool: view
     def step() -> uint256: view
+    def steps_worked(peer: uint256) -> uint256: view
     def end_registration(): nonpayable
     def after_ban(peer: uint256): nonpayable
 
@@ -82,6 +83,8 @@ struct Terms:
 
 REGISTER: constant(uint256) = 0
 MOST_DOUBLINGS: constant(uint256) = 32
+STRIKE_WINDOWS: constant(uint256) = 2
+M40: constant(uint256) = 2**40 - 1
 SECRET_SHARE: constant(uint256) = 8
 NO_DEALING: constant(bytes32) = 0x6e6f206465616c696e6700000000000000000000000000000000000000000000
 WITHHELD: constant(bytes32) = 0x7769746868656c64206974732073656372657400000000000000000000000000
@@ -106,7 +109,7 @@ banned: public(uint256)
 known: uint256
 newcomers: uint256
 returns_from: HashMap[uint256, uint256]
-strikes: HashMap[uint256, uint256]
+strikes: HashMap[uint256, uint256]  # owed | worked << 40
 debts: HashMap[uint256, uint256]
 
 
@@ -331,8 +334,9 @@ def _miss_deadline(peers: uint256, step: uint256, reason: bytes32):
 
 @external
 def strike(peers: uint256, round: uint256):
-    """Keep each peer whose gradient did not arrive out for twice as long as the last time."""
+    """Keep each peer whose gradient did not arrive out for two windows, doubled for each strike not worn off."""
     assert msg.sender == LEDGER
+    strike_steps: uint256 = STRIKE_WINDOWS * TERMS.window
     rest: uint256 = peers
     for _: uint256 in range(256):
         if rest == 0:
@@ -340,9 +344,14 @@ def strike(peers: uint256, round: uint256):
         low: uint256 = rest & unsafe_sub(0, rest)
         rest ^= low
         peer: uint256 = bits.position(low)
-        strikes: uint256 = min(self.strikes[peer] + 1, MOST_DOUBLINGS)
-        self.strikes[peer] = strikes
-        self.returns_from[peer] = round + (TERMS.window << strikes)
+        before: uint256 = self.strikes[peer]
+        worked: uint256 = staticcall Ledger(LEDGER).steps_worked(peer)
+        delivered: uint256 = worked - min(worked, (before >> 40) + 1)
+        owed: uint256 = before & M40
+        owed = min(owed - min(owed, delivered) + strike_steps, MOST_DOUBLINGS * strike_steps)
+        self.strikes[peer] = owed | worked << 40
+        doublings: uint256 = (owed + strike_steps - 1) // strike_steps
+        self.returns_from[peer] = round + (TERMS.window << doublings)
 
 
 @external

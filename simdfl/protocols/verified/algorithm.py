@@ -33,6 +33,7 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.disputes.court`: challenges and votes in disputes.
 * :mod:`~simdfl.protocols.verified.membership`: joining, state sync, leaving and rejoining.
 * :mod:`~simdfl.protocols.verified.attendance`: returning to work in a job that can pause.
+* :mod:`~simdfl.protocols.verified.reprieve`: catching up on busy links, in a job with a grace.
 * :mod:`~simdfl.protocols.verified.anchoring`: checkpoints of the peers' sidechain on a base chain.
 
 A first reading needs none of them. ``arithmetic`` and ``stretches`` handle non-reproducible floating point,

@@ -89,7 +89,7 @@ class Exchange:
         """Return whether this peer is going to make a step's update, and has room to download it."""
         peer = self._peer
         first = peer.newest_step if peer.skips_steps or not self._is_kept(peer.own_step) else peer.own_step
-        return step >= first and not self._piles_up(step)
+        return step >= first and not peer.drains_link and not self._piles_up(step)
 
     def _piles_up(self, step: int) -> bool:
         """Return whether a lagging peer rejects gradients of a future step, as its downlink is backlogged.

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from math import inf
 from typing import Any
 
 from contracts_model import Phase
@@ -22,6 +23,7 @@ from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.beacon.state import Beacon
 from simdfl.protocols.verified.job import MembershipPlan, StepRecord
 from simdfl.protocols.verified.peer import Member, Removed
+from simdfl.protocols.verified.reprieve import Reprieve
 from simdfl.protocols.verified.requests import Requests
 
 
@@ -35,6 +37,7 @@ class Membership:
         """Steps whose checkpoints are requested, and not superseded by a request for a newer one."""
         self._tried: set[int] = set()
         """Peers asked in vain since the last successful sync; all others are tried before them."""
+        self._reprieve = Reprieve(peer)
         peer.inbox.admit("STATE", self._is_agreed, self._is_expected)
         peer.inbox.on_forget.append(self._forget)
         requests.serve("STATE?", self._serve)
@@ -111,11 +114,16 @@ class Membership:
         """
         peer = self._peer
         is_known = peer.has_weights and (step == 0 or step - 1 in peer.records)
-        if is_known and (peer.newest_step - step < FAR_BEHIND or self._lacks_little(step)):
+        self._reprieve.note_begin(step)
+        can_replay = is_known and (peer.newest_step - step < FAR_BEHIND or self._lacks_little(step))
+        if can_replay and not self._reprieve.is_due(is_syncing=False):
             return step
         peer.skips_steps = True
         asked: list[int] = []
         while True:
+            if self._reprieve.is_due(is_syncing=True):
+                self._wanted.difference_update(asked)
+                yield from self._reprieve.ask(self._patience_s())
             newest = peer.newest_step
             if (yield from self._await_weights(newest)):
                 agreed = max((each for each in peer.history.states if each <= newest), default=0)
@@ -233,9 +241,12 @@ class Membership:
                 asked.append(other)
                 self._wanted.add(step)  # a voter still needs it after requesting a newer one
                 self._requests.ask(other, "STATE?", "STATE", step)
-                yield peer.env.now + self._patience_s()
+                asked_s = peer.env.now
+                yield asked_s + self._patience_s()
                 if peer.inbox.taken[other, "STATE", step, other]:  # in transit
                     yield peer.free_at_s
+                    while is_for_newest and (left_s := self._worth_waiting_s(step, other, asked_s)):
+                        yield peer.env.now + left_s
                 self._tried.add(other)
                 if is_for_newest and peer.newest_step > newest:
                     return
@@ -250,6 +261,19 @@ class Membership:
         if has_arrived:
             self._tried.clear()
         return self._arrived(step) if has_arrived else None
+
+    def _worth_waiting_s(self, step: int, sender: int, asked_s: float) -> float:
+        """Return how much longer to wait for a checkpoint that is under way, in a job with a grace; or 0.
+
+        On busy links it gets one share among the gradients, and a second checkpoint would only slow it down. The
+        bound of two such shares keeps a sender from stalling the download.
+        """
+        peer = self._peer
+        if not peer.job.terms.grace_percent:
+            return 0.0
+        size_bytes, needs_s = peer.job.checkpoint_bytes, peer.transport.downloads("STATE", step).get(sender, inf)
+        shared_s = peer.job.terms.n_peers * max(peer.download_s(size_bytes), peer.sending_s(size_bytes))
+        return self._patience_s() if peer.env.now + needs_s <= asked_s + 2 * shared_s else 0.0
 
     def _arrived(self, step: int) -> ModelState | None:
         """Return the confirmed state of a step, if it has arrived or was computed locally by now."""

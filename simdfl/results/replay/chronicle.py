@@ -18,7 +18,8 @@ ANY = "any"
 PHASE_OF_CALL = {
     **dict.fromkeys(("fund", "register", "commit_data"), "register"),
     **dict.fromkeys(("deal", "prove", "confirm", "dispute"), "deal"),
-    **dict.fromkeys(("commit", "attest", "probe", "defer_checks", "keep_seat", "leave", "rejoin"), "commit"),
+    **dict.fromkeys(("commit", "attest", "probe", "defer_checks", "delay_grace"), "commit"),
+    **dict.fromkeys(("keep_seat", "leave", "rejoin"), "commit"),
     **dict.fromkeys(("reveal", "publish"), "beacon"),
     "endorse": "exchange",
     "recover": "recover",

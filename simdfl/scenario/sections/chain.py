@@ -150,13 +150,17 @@ class Contracts(Section):
         ),
     )
     least_grace_s: Annotated[Count | None, LIVE, _WITHOUT_GRACE] = Field(
-        default=None, description="Shortest grace, seconds; null: three blocks and their finality."
+        default=None,
+        description=(
+            "Shortest grace, seconds; null: three blocks and their finality, and the lag of the slowest device "
+            "and link if peers have data of their own."
+        ),
     )
     work_s: Annotated[Count | None, LIVE, _WITHOUT_GRACE] = Field(
         default=None,
         description=(
             "Time for a step's gradient and checks, which the grace of commitments allows for, seconds; null: "
-            "what all but the b slowest devices need."
+            "what all but the b slowest devices need, or all if peers have data of their own."
         ),
     )
     register_s: Annotated[Count | None, LIVE] = Field(

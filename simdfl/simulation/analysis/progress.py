@@ -61,7 +61,8 @@ def left_out_notices(world: World) -> Iterator[Notice]:
         whose = f"peer {peers[0]}" if len(peers) == 1 else f"peers {listed(peers, most=4)}"
         yield Notice(
             f"the grace left out {left_out.total()} of {due} honest gradients, suspensions included, from the "
-            f"slow or absent {whose}; raise contracts.grace_percent to wait longer for slow devices.",
+            f"slow or absent {whose}; raise contracts.least_grace_s to wait longer for slow devices and links, "
+            "or set contracts.grace_percent to 0 for shorter suspensions and more time to catch up.",
             "late_updates",
             "contracts.grace_percent",
         )

@@ -12,6 +12,7 @@ from math import log2, prod
 
 from contracts_model import Terms
 from contracts_model.absence.patience import FORGETTING, MS, next_patience_ms
+from contracts_model.ledger import DELAY_SHARE
 from simdfl.chain.profiles import ChainProfile
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.parameters import LINK_ALLOWANCE, STAGE_S, SUM_ROUND_TRIPS, TICK_S, TURN_BLOCKS
@@ -45,9 +46,22 @@ def worst_step_s(world: World) -> float | None:
     away_s = max((world.peers[index].absence.offline_s for index in world.honest), default=0.0)
     interruptions_s = (paused_s(world) or 0.0) + world.chain.stopped_s + late_dealings_s + away_s
     step_s += interruptions_s / max(1, len(world.observer.steps) - 1)
+    step_s /= 1.0 - _delayed_share(terms, commit_s=phases_s[0])
     forced_steps = STEPS_PER_UPDATE if terms.grace_percent else 1.0
     own_steps = steps_per_update(world) or 1.0  # without any update, only a step can be bounded
     return step_s * max(forced_steps, own_steps)
+
+
+def _delayed_share(terms: Terms, commit_s: float) -> float:
+    """Return the share of the job's time that attackers can add by ``delay_grace``, if COMMIT lasts `commit_s`.
+
+    A delay pays for all of COMMIT but its grace. So they gain most by delays that last until the deadline.
+    """
+    gained_s = terms.commit_s - commit_s
+    if gained_s <= 0:
+        return 0.0
+    paid_s = max(gained_s, terms.commit_s - terms.grace_s(round(commit_s)))
+    return gained_s / paid_s / DELAY_SHARE
 
 
 def _longest_phases_s(world: World, terms: Terms, chain: ChainProfile, keeps_pace: bool) -> list[float]:

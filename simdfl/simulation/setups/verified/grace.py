@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from math import ceil
 
-from simdfl.parameters import CALL_BLOCKS, SPARE_S
+from simdfl.parameters import CALL_BLOCKS, LAG_MARGIN, SPARE_S
 from simdfl.peers.peer import Seat
+from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import has_grace
-from simdfl.scenario.contract_terms import count_checkers
+from simdfl.scenario.contract_terms import count_checkers, is_partitioned
 from simdfl.simulation.setups.verified.chains import chain_profile
 from simdfl.simulation.setups.verified.deadlines import binding_s, planned_byzantine, showing_s
 from simdfl.simulation.world import World
@@ -22,7 +24,8 @@ def with_grace_times(world: World, seats: Sequence[Seat]) -> Scenario:
         return scenario
     contracts = scenario.contracts
     chosen = {
-        "least_grace_s": contracts.least_grace_s or ceil(_least_grace_s(world)),
+        "least_grace_s": contracts.least_grace_s
+        or ceil(_least_grace_s(world) + LAG_MARGIN * _lag_s(world, seats)),
         "work_s": contracts.work_s or ceil(_work_s(world, seats)),
     }
     return scenario.model_copy(update={"contracts": contracts.model_copy(update=chosen)})
@@ -35,15 +38,51 @@ def _least_grace_s(world: World) -> float:
     return max(chain.answer_s(CALL_BLOCKS), round_trips + SPARE_S)
 
 
+def _has_own_data(world: World) -> bool:
+    """Return whether each peer trains on samples of its own, which are lost if the grace leaves it out."""
+    return world.training.partition is not None
+
+
+def _gradients_s(world: World, seats: Sequence[Seat]) -> list[float]:
+    """Return how long each declared device needs for a gradient, ascending."""
+    engine = world.training.engine
+    work = engine.sizes.gradient_flops, engine.model.precision, engine.charges_portable
+    return sorted(seat.slowness * seat.device.gradient_s(*work) for seat in seats)
+
+
+def _exchanges_s(world: World, seats: Sequence[Seat]) -> list[float]:
+    """Return how long each declared link needs for a step's exchange, ascending; a fault is not declared."""
+    training, lines, n = world.training, world.network.conditions, len(seats)
+    if is_partitioned(world.scenario):
+        size_bytes = sum(payload_bytes(training, topic, n) for topic in TOPICS)
+    else:
+        size_bytes = training.message_bytes()
+    links_bps = [
+        min(lines.up_bps[seat.index], lines.down_bps[seat.index]) / seat.behaviour.link_factor() for seat in seats
+    ]
+    paces = [replace(world.pace, link_bps=(1.0 - lines.loss) * float(link_bps)) for link_bps in links_bps]
+    return sorted(pace.seconds(size_bytes, n - 1) for pace in paces)
+
+
+def _lag_s(world: World, seats: Sequence[Seat]) -> float:
+    """Return how far the slowest device and link fall behind the fastest in a step; 0 if all share their data.
+
+    ``work_s`` alone would not do: it counts from the last lock, and a long exchange uses it up.
+    """
+    if not _has_own_data(world):
+        return 0.0
+    gradients_s, exchanges_s = _gradients_s(world, seats), _exchanges_s(world, seats)
+    return gradients_s[-1] - gradients_s[0] + exchanges_s[-1] - exchanges_s[0]
+
+
 def _work_s(world: World, seats: Sequence[Seat]) -> float:
-    """Return how long all but the b slowest peers need for a step's gradient and checks.
+    """Return how long a step's gradient and checks take: on all devices, or with shared data on all but b.
 
     A validator that needs evidence downloads it first, so there the grace is made long enough for that.
     """
-    scenario, engine, b = world.scenario, world.training.engine, planned_byzantine(world)
-    work = engine.sizes.gradient_flops, engine.model.precision, engine.charges_portable
-    gradients_s = sorted(seat.slowness * seat.device.gradient_s(*work) for seat in seats)
+    scenario, b = world.scenario, planned_byzantine(world)
+    spared = 0 if _has_own_data(world) else b
     passes = 1 + count_checkers(scenario, len(seats), b)
-    computing_s = passes * (gradients_s[-1 - b] + binding_s(world))
+    computing_s = passes * (_gradients_s(world, seats)[-1 - spared] + binding_s(world))
     evidence_s = showing_s(world, 1) if scenario.protocol.validators else 0.0
     return max(computing_s, evidence_s * 100 / scenario.contracts.grace_percent)

@@ -52,17 +52,21 @@ def with_checkers(by_validators: Fraction, n: int, b: int, checks: int) -> Fract
     return 1 - (1 - by_validators) * collusion_probability(n, b, checks)
 
 
-def finding_probability(n: int, b: int, validators: int, stretches: int, checks: int = 0) -> Fraction:
+def finding_probability(
+    n: int, b: int, validators: int, stretches: int, checks: int = 0, attackers: int = 0
+) -> Fraction:
     """Return the probability that a job with `validators` declared validators detects an invalid gradient.
 
     The contracts cap the validators so that 2b + 1 contributors remain, and each recomputes one of the
-    `stretches` segments. Each gradient also has `checks` checkers.
+    `stretches` segments. Each gradient also has `checks` checkers. The b peers collude, or `attackers` if
+    these are more.
 
     >>> finding_probability(16, 7, 3, 2) == detection_probability(16, 7, 1) / 2
     True
     """
-    by_validators = detection_probability(n, b, max(0, min(validators, n - 2 * b - 1))) / stretches
-    return with_checkers(by_validators, n, b, checks)
+    colluding = min(n, max(b, attackers))
+    by_validators = detection_probability(n, colluding, max(0, min(validators, n - 2 * b - 1))) / stretches
+    return with_checkers(by_validators, n, colluding, checks)
 
 
 def canary_probability(n: int, b: int, canary_permille: int) -> Fraction:

@@ -82,6 +82,9 @@ OF_PRIVACY = (
 
 # ---- the figures of a run, and the tables of a sweep
 
+GUARANTEES = ("none", "outside_threat_model", "probabilistic", "certain")
+"""The values of the figure ``guarantee``, the weakest first."""
+NO_GUARANTEE, OUTSIDE, PROBABILISTIC, CERTAIN = GUARANTEES
 OF_SWEEP = (
     Column("point", "which combination of the varied values, from 0; one column for each of them follows"),
     Column("seed", "root seed"),
@@ -275,9 +278,34 @@ OF_RUN = (
     Column("validation_share", "validations_per_step as a share of gradients_per_step", bounds=SHARE),
     Column("extra_work_share", "extra_work_s as a share of all work", bounds=SHARE),
     Column(
+        "guarantee",
+        "certain (no invalid gradient stays in the model), probabilistic (see escape_probability), "
+        "outside_threat_model (more attackers than assumed_byzantine), or none",
+        dtype="str",
+    ),
+    Column(
+        "guarantee_gap",
+        "why it is only probabilistic: validators, few_checkers, missed_checks, no_rollbacks, canaries, "
+        "ended_early or no_conviction",
+        dtype="str",
+    ),
+    Column(
+        "assumed_byzantine",
+        "Byzantine peers (b) up to which it holds",
+        label="tolerated attackers",
+        dtype="Int64",
+    ),
+    Column(
+        "escape_probability",
+        "bound on the probability that an invalid gradient escapes detection; 1 if even a detected one can "
+        "stay, as without rollbacks; empty without a guarantee",
+        label="probability of an escape",
+        bounds=SHARE,
+    ),
+    Column(
         "detection_probability",
-        "probability that an honest validator or checker detects an invalid gradient, in the worst step; "
-        "empty: no verification",
+        "probability that an honest validator or checker detects an invalid gradient, in the worst step, if b "
+        "peers collude, or all attackers if these are more; empty: no verification",
         bounds=SHARE,
         more_is_better=True,
     ),
@@ -524,6 +552,7 @@ OF_POINTS = (
         "completed",
         "share of these that completed, with completed_low and completed_high by Wilson's score at 95 %",
     ),
+    Column("guarantee", "the weakest guarantee among these seeds"),
 )
 """Behind them follow means over completed seeds, each with ``_low`` and ``_high`` by Student's t at 95 %, and
 the sample standard deviation ``_sd``."""

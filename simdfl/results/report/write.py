@@ -20,6 +20,7 @@ from simdfl.results.sweeps.estimates import has_values, twin_of
 from simdfl.results.sweeps.sweep_setup import setup_sentences, setup_sheets
 from simdfl.results.text.answers import answers
 from simdfl.results.text.data_sheet import recipe_sheet
+from simdfl.results.text.guarantee import guarantee_sentence
 from simdfl.results.text.html import render
 from simdfl.results.text.next_steps import is_published
 from simdfl.results.text.opening_costs import opening_costs
@@ -31,7 +32,6 @@ from simdfl.results.text.run_sentences import (
     overhead_sentence,
     removal_sentence,
     rollback_sentence,
-    threat_model_sentence,
 )
 from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_findings import answers as sweep_answers
@@ -123,7 +123,7 @@ def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool 
         "run_report.html.j2",
         name=tables.title,
         about=headline(tables),
-        warning=threat_model_sentence(tables),
+        warning=guarantee_sentence(tables),
         setup=list(filter(None, [definition])),
         answers=illustrated,
         notices=tables.notices,

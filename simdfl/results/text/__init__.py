@@ -1,6 +1,7 @@
 """Results in words and in tables of text; charts are in ``report``.
 
 * ``first_screen``, ``sweep_screen``, ``next_steps``: the short summaries of the commands, and what to type next
+* ``guarantee``: the sentence with which summary and report open
 * ``headline``: a run's finding and cost, at the top of summary and report
 * ``answers``, ``cleanness``: the four answers with which a run's report opens; whether its model is clean
 * ``summary``: the full summary, from ``run_sentences``, ``bottleneck`` and ``privacy``

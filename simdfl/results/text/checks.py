@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from simdfl.results.metrics.figure_columns import PROBABILISTIC
 from simdfl.results.storage.tables import RunTables
+from simdfl.results.text.guarantee import guarantee_of
 from simdfl.support.formatting import NONE, format_duration, number, percent
 from simdfl.units import format_bytes
 
@@ -14,24 +16,21 @@ def checks_sentence(tables: RunTables) -> str:
     if share is None:
         return ""
     checks = tables.settings(tables.main).get("protocol.checks")
-    having = (
-        f"With {checks} {'checker' if checks == 1 else 'checkers'} for each gradient, honest"
-        if checks
-        else "Honest"
-    )
-    sentence = f"{having} peers recomputed {percent(share)} of the included gradients."
+    sentence = f"Each gradient had {checks} {'checker' if checks == 1 else 'checkers'}." if checks else ""
+    if guarantee_of(tables) != PROBABILISTIC:  # which opens with that share
+        sentence += f" Honest peers recomputed {percent(share)} of the included gradients."
     if memory_bytes := figures.get("replay_memory_bytes"):
         period = tables.settings(tables.main)["protocol.replay_steps"]
         sentence += (
             f" The peers' carried state restarted every {period} steps, whereas unverified protocols keep "
             f"it; replays took up to {format_bytes(memory_bytes)} of a peer's memory."
         )
-    if free is None:
-        return sentence
-    if not free:
-        return f"{sentence} No check (protocol.checks) would be free, as devices idle too briefly."
-    amount = "One check" if free == 1 else f"Up to {free} checks"
-    return f"{sentence} {amount} for each gradient (protocol.checks) would be free, as devices idle that long."
+    if free == 0:
+        sentence += " No check (protocol.checks) would be free, as devices idle too briefly."
+    elif free:
+        amount = "One check" if free == 1 else f"Up to {free} checks"
+        sentence += f" {amount} for each gradient (protocol.checks) would be free, as devices idle that long."
+    return sentence.lstrip()
 
 
 def speed_up_sentence(tables: RunTables) -> str:
@@ -62,12 +61,3 @@ def speed_up_text(speed_up: float | None) -> str:
     if speed_up is None:
         return NONE
     return number(speed_up) if speed_up >= 0.01 else "under 0.01"
-
-
-def probability_text(probability: float) -> str:
-    """Return a probability of detection as per cent; only certainty is written as 100 %.
-
-    >>> probability_text(0.0819), probability_text(0.9999), probability_text(1.0)
-    ('8.2 %', '99.9 %', '100.0 %')
-    """
-    return percent(probability if probability == 1 else min(probability, 0.999))

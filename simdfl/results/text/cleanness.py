@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from simdfl.results.metrics.figure_columns import OUTSIDE
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import is_attack_absent
-from simdfl.results.text.run_sentences import threat_model_sentence
+from simdfl.results.text.guarantee import guarantee_of
 
 RUINED = ("exploded", "exploded_under_attack", "nothing_learned")
 """The codes of the notices that say that training has failed."""
@@ -28,7 +29,7 @@ def reservation(tables: RunTables) -> str:
         return "the run has ended early"
     if is_ruined(tables):
         return "training has failed"
-    if threat_model_sentence(tables):
+    if guarantee_of(tables) == OUTSIDE:
         return "the attack is outside the threat model"
     if is_attacked(tables) and tables.settings(tables.main).get("learning.privacy.data") == "private":
         return "a gradient of poisoned private data counts as valid"

@@ -17,7 +17,7 @@ from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.bottleneck import exchange_sentence
-from simdfl.results.text.headline import cost, finding
+from simdfl.results.text.headline import cost, opening
 from simdfl.results.text.model_sheets import metrics_sheet, samples_sheet, score_name
 from simdfl.results.text.next_steps import after_run, is_published, print_next_steps
 from simdfl.results.text.privacy import privacy_sentence
@@ -25,7 +25,6 @@ from simdfl.results.text.run_sentences import (
     disclosure_sentence,
     leakage_sentence,
     rollback_sentence,
-    threat_model_sentence,
     what_ran,
 )
 from simdfl.results.text.run_sheets import outcome_sheet
@@ -111,7 +110,7 @@ def print_run(console: Console, tables: RunTables, folder: Path, details: bool =
     outcomes = {run: readable(tables.about(run)["outcome"]) for run in tables.runs[1:]}
     ended = [f"The baseline {run} {how.rstrip('.')}." for run, how in outcomes.items() if how != "completed"]
     Screen(
-        opening=[f"{tables.title}: {what_ran(tables)}", finding(tables)],
+        opening=[f"{tables.title}: {what_ran(tables)}", *opening(tables)],
         sheet=_runs_sheet(console, tables),
         extras=[extra for make in (metrics_sheet, samples_sheet, _worst_step) if (extra := make(tables))],
         closing=[
@@ -119,7 +118,7 @@ def print_run(console: Console, tables: RunTables, folder: Path, details: bool =
             _why_audit(tables, folder),
             cost(tables),
             exchange_sentence(tables),
-            *_guarantees(tables),
+            *_privacy(tables),
         ],
         notices=[*ended, *tables.notices],
         footer=[f"Trace digest {tables.about(tables.main)['trace_digest']}"],
@@ -143,10 +142,10 @@ def _worst_step(tables: RunTables) -> str:
     return f"Attackers could stretch a step from {format_duration(step_s)} to at most {format_duration(worst_s)}."
 
 
-def _guarantees(tables: RunTables) -> list[str]:
-    """Return what qualifies the main run's result; without an ε of its own, that of the first run with one."""
+def _privacy(tables: RunTables) -> list[str]:
+    """Return what the main run discloses; without an ε of its own, that of the first run with one."""
     private = [run for run in tables.runs if tables.figures(run).get("dp_unit")]
-    said = [make(tables) for make in (threat_model_sentence, disclosure_sentence, leakage_sentence)]
+    said = [make(tables) for make in (disclosure_sentence, leakage_sentence)]
     return [privacy_sentence(tables, private[:1]), *said]
 
 

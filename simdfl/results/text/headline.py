@@ -20,6 +20,7 @@ from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import idle_attacks, idle_sentence, is_attack_absent
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin, target_reached
 from simdfl.results.text.cleanness import clean_sentence
+from simdfl.results.text.guarantee import guarantee_sentence
 from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.results.text.twin_words import run_label
 from simdfl.support.formatting import format_duration, listed, number, percent
@@ -29,6 +30,11 @@ NOTABLE = 0.1
 """From this share of skipped updates on, the summary opens with them; a peer in no more updates is absent."""
 SAME_ATTACK = " under the same attack"
 SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open_training is a larger job."
+
+
+def opening(tables: RunTables) -> list[str]:
+    """Return the first paragraphs of every summary: the guarantee, and the finding."""
+    return list(filter(None, [guarantee_sentence(tables), finding(tables)]))
 
 
 def finding(tables: RunTables, names: Mapping[str, str] | None = None) -> str:

@@ -16,7 +16,7 @@ from rich.text import Text
 
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.headline import finding
+from simdfl.results.text.headline import opening
 from simdfl.results.text.html import render
 from simdfl.results.text.plain_text import with_units, wrapped
 from simdfl.results.text.run_sentences import headline, leading, sentences
@@ -36,7 +36,7 @@ def print_summary(console: Console, tables: RunTables) -> None:
     """Print the whole summary."""
     console.print()
     console.print(Text.assemble((tables.title, "bold"), ": ", headline(tables)))
-    for sentence in [finding(tables), *leading(tables)]:
+    for sentence in [*opening(tables), *leading(tables)]:
         print_paragraph(console, sentence)
     for sheet in summary_sheets(tables):
         print_sheet(console, shortened(sheet))
@@ -144,5 +144,5 @@ def summary_html(tables: RunTables) -> str:
         name=tables.title,
         about=headline(tables),
         sheets=[shortened(sheet) for sheet in summary_sheets(tables)],
-        sentences=[finding(tables), *leading(tables), *sentences(tables), *_hashes(tables)],
+        sentences=[*opening(tables), *leading(tables), *sentences(tables), *_hashes(tables)],
     )

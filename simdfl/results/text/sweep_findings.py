@@ -22,7 +22,7 @@ from simdfl.results.sweeps.estimates import (
     twin_timed_out,
     unreached_points,
 )
-from simdfl.results.text.sweep_troubles import ignored_keys, removals, trouble_sheet, troubles
+from simdfl.results.text.sweep_troubles import guarantees, ignored_keys, removals, trouble_sheet, troubles
 from simdfl.scenario.sweeps.sweep_file import VARIANTS
 from simdfl.support.formatting import NONE, listed, number
 
@@ -87,7 +87,7 @@ def _completion(tables: SweepTables, design: Design) -> Answer:
     kinds = troubles(tables, design.runs)
     counts = "".join(f"; {is_hit.sum()} {what}" for what, is_hit in kinds.items())
     sentence = f"{design.runs['completed'].sum()} of {len(design.runs)} runs completed{counts}."
-    remarks = [*ignored_keys(tables), *removals(design)]
+    remarks = [*guarantees(design), *ignored_keys(tables), *removals(design)]
     return Answer("Did the runs complete?", sentence, design, remarks, trouble_sheet(design, kinds))
 
 

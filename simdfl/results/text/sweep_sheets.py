@@ -62,7 +62,7 @@ DETAILS = {
         (
             *("byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
             *("skipped_steps", "left_out_share", "fallback_steps", "undone_steps", "invalid_gradients_kept"),
-            *("worst_step_s", "last_ban_s", "attack_success"),
+            *("escape_probability", "worst_step_s", "last_ban_s", "attack_success"),
         ),
     ),
     "dropped": ("Updates that the aggregator dropped", ("honest_dropped_share", "byzantine_dropped_share")),

@@ -8,6 +8,7 @@ from itertools import combinations
 import pandas as pd
 
 from simdfl.notices import CODES, INERT_KEY, restorer
+from simdfl.results.metrics.figure_columns import GUARANTEES, OUTSIDE
 from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables
@@ -17,6 +18,7 @@ from simdfl.scenario.applicability import is_within
 from simdfl.scenario.sweeps.points import MAIN
 
 MOST_NAMED = 4
+EVERYWHERE = "every setting"
 
 
 def troubles(tables: SweepTables, runs: pd.DataFrame) -> dict[str, pd.Series]:
@@ -26,6 +28,8 @@ def troubles(tables: SweepTables, runs: pd.DataFrame) -> dict[str, pd.Series]:
     kinds = {end: runs["outcome"] == end for end in runs.loc[~runs["completed"], "outcome"].unique()}
     if "target_reached" in runs:
         kinds["missed the target"] = runs["target_reached"] == 0
+    if "guarantee" in runs:
+        kinds["had more attackers than the threat model allows"] = runs["guarantee"].isin([OUTSIDE])
     kinds["removed honest peers"] = (stored["honest_banned"] > 0) | (stored["honest_unseated"] > 0)
     kinds["had an attack that never acted"] = runs["completed"] & (stored["attack_steps"] == 0)
     kinds["had a fault that never acted"] = runs["completed"] & (stored["fault_steps"] == 0)
@@ -52,7 +56,7 @@ def _where(design: Design, is_hit: pd.Series) -> str:
     """Name the settings in which any seed is hit, each by as few of its values as single it out."""
     is_hit = is_hit.groupby(design.runs["point"]).transform("any")
     if is_hit.all():
-        return "every setting"
+        return EVERYWHERE
     settings = [axis.settings[is_hit.index] for axis in design.conditions]
     names, is_left = [], is_hit.copy()
     for size in sorted({1, 2, len(settings)}):
@@ -63,6 +67,23 @@ def _where(design: Design, is_hit: pd.Series) -> str:
                     is_left[own.index] = False
     more = [f"and {len(names) - MOST_NAMED} more"] if len(names) > MOST_NAMED else []
     return "; ".join([*names[:MOST_NAMED], *more])
+
+
+def guarantees(design: Design) -> Iterator[str]:
+    """Yield which settings have which guarantee, if these differ. Twins do not count."""
+    runs = design.runs[design.runs["run"] == MAIN]
+    kinds = [kind for kind in reversed(GUARANTEES) if kind in set(runs.get("guarantee", ()))]
+    if len(kinds) < 2:
+        return
+    said = []
+    for kind in kinds:
+        has_it, places = runs["guarantee"].isin([kind]), []
+        for subject, own in has_it.groupby(design.subjects.labels, sort=False):
+            if own.any():
+                where = _where(design, own)
+                places.append(f"{subject}: {where}".removeprefix(": ").removesuffix(f": {EVERYWHERE}"))
+        said.append(f"{kind.replace('_', ' ')} in {has_it.sum()} ({'; '.join(places)})")
+    yield f"The guarantee differs among the {len(runs)} runs: {', '.join(said)}."
 
 
 def removals(design: Design) -> Iterator[str]:

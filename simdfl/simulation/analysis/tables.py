@@ -23,6 +23,7 @@ from simdfl.simulation.analysis.books import keep_accounts as keep_accounts
 from simdfl.simulation.analysis.check_figures import check_figures, check_notices
 from simdfl.simulation.analysis.data_overview import overview_of
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
+from simdfl.simulation.analysis.guarantee import guarantee_figures
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, timeout_share
 from simdfl.simulation.analysis.model_quality import quality_figures
@@ -85,6 +86,8 @@ def collect_result(world: World, outcome: str) -> RunResult:
     totals |= add_epsilon(world, steps, peers) | dropped_figures(world, aggregation)
     totals["speed_up"] = speed_up(world, fates, step_time_s(steps))
     totals["net_speed_up"] = speed_up(world, fates, step_time_s(steps), lost_steps(world))
+    summary = summarise(world, steps) | totals | quality_figures(world, final.params)
+    summary |= guarantee_figures(world, outcome, summary["invalid_gradients_kept"])
     is_private = scenario.learning.privacy.data == "private"
     return RunResult(
         name=scenario.name,
@@ -114,7 +117,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         classes=classes,
         leaked_images=images,
         data=overview_of(world, is_private, steps) if world.shows_data else None,
-        summary=summarise(world, steps) | totals | quality_figures(world, final.params),
+        summary=summary,
         params=final.params,
         terms=None if world.job is None else world.job.terms,
         manifest=world.manifest,

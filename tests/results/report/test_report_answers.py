@@ -48,7 +48,7 @@ def changed(tables, outcome="completed", settings=None, **figures):
 
 def without_harm(tolerated=3):
     """Return the small run, which has three attackers, as if none of their gradients had remained."""
-    tables = changed(small_tables(), invalid_gradients_kept=0, harm_remains=None)
+    tables = changed(small_tables(), invalid_gradients_kept=0, harm_remains=None, guarantee=None)
     assurance = tables.tables["assurance"]
     place = assurance.column_names.index("assumed_byzantine")
     assurance = assurance.set_column(place, "assumed_byzantine", [[tolerated] * len(assurance)])

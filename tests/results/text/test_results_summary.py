@@ -15,7 +15,8 @@ from rich.console import Console
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.collecting import collect, setting_of
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.run_sentences import assurance_sentence, overhead_sentence, sentences, setting_sentence
+from simdfl.results.text.guarantee import guarantee_sentence
+from simdfl.results.text.run_sentences import overhead_sentence, sentences, setting_sentence
 from simdfl.results.text.run_sheets import cost_sheet, outcome_sheet, summary_sheets
 from simdfl.results.text.summary import (
     MOST_ROWS,
@@ -53,7 +54,7 @@ def cells(sheet: Sheet, column: str) -> dict[str, str]:
 @pytest.mark.parametrize("assumed", [2, 3])
 def test_a_run_says_if_it_has_more_liars_than_its_job_withstands(assumed: int) -> None:
     loaded = loads(TEXT, "small", [f"contracts.assumed_byzantine={assumed}", "protocol.steps=1"])
-    said = assurance_sentence(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0))
+    said = guarantee_sentence(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0))
     assert ("has 3 Byzantine peers" in said) == (assumed < 3)
 
 

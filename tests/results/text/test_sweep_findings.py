@@ -156,3 +156,12 @@ def test_a_clear_gap_between_protocols_leads_if_no_condition_has_one():
     noisy = {"accuracy": [0.9, 0.85, 0.92]}
     points = {("P", 10): HIGH, ("P", 200): noisy, ("Q", 10): LOW, ("Q", 200): LOW}
     assert "51 % for Q against 90 % for P" in answers(sweep_of(["protocol.name", *LATENCY], points))[1].sentence
+
+
+def test_differing_guarantees_are_named_with_their_settings_and_a_point_has_its_weakest():
+    sure, mixed = ({"guarantee": ["certain", kind, "certain"]} for kind in ("certain", "probabilistic"))
+    points = {(10,): HIGH | sure, (200,): HIGH | mixed}
+    assert "probabilistic in 1 (latency 200 ms)" in said(points)
+    assert list(Study(sweep_of(LATENCY, points)).points["guarantee"]) == ["certain", "probabilistic"]
+    twins = dict.fromkeys(points, HIGH | {"guarantee": ["none"] * 3})
+    assert "guarantee" not in said(dict.fromkeys(points, HIGH | sure), twins)

@@ -39,8 +39,11 @@ def detection_probability(world: World, terms: Terms) -> Fraction:
 
 def _lowest(world: World, terms: Terms, coverages: Iterable[Coverage]) -> Fraction:
     b, stretches = terms.byzantine, world.training.stretches
+    attackers = len(world.peers) - len(world.honest)
     probabilities = (
-        finding_probability(peers, b, terms.validators, stretches, checks) if peers > b else Fraction(0)
+        finding_probability(peers, b, terms.validators, stretches, checks, attackers)
+        if peers > b
+        else Fraction(0)
         for peers, checks in set(coverages)
     )
     return min(probabilities, default=Fraction(1))

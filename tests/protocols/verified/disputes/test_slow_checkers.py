@@ -39,6 +39,7 @@ def test_every_gradient_is_recomputed_by_an_honest_peer_that_keeps_up(grace):
         recomputed = set().union(*(world.peers[peer].counters.recomputed.get(step, ()) for peer in world.honest))
         assert recomputed >= {7, 8, 9}.intersection(world.chain.history.counted[step])
     assert result.assurance[0]["detection_probability"] == 1
+    assert result.summary["guarantee"] == "certain"
     assert "unfinished_checks" not in codes(result)
     assert events(world, "ChecksDeferred")
     assert result.summary["failed_transactions"] == 0

@@ -17,11 +17,12 @@ SURE = Fraction(1)
 def guarantee_figures(world: World, outcome: str, kept: int | None) -> Row:
     """Return ``guarantee``, ``guarantee_gap``, ``escape_probability`` and ``assumed_byzantine``.
 
-    `kept` counts the invalid gradients in the final model. A figure that does not apply is left out.
+    `kept` counts the invalid gradients in the final model. A figure that does not apply is None.
     """
-    if (tolerated := _tolerated(world)) is None:
-        return {"guarantee": "none"}
-    figures = {"assumed_byzantine": tolerated}
+    tolerated = _tolerated(world)
+    figures: Row = {"assumed_byzantine": tolerated, "guarantee_gap": None, "escape_probability": None}
+    if tolerated is None:
+        return figures | {"guarantee": "none"}
     if len(world.peers) - len(world.honest) > tolerated:
         return figures | {"guarantee": "outside_threat_model"}
     gap, escape = ("no_rollbacks", SURE) if world.job is None else _gap(world, world.job.terms, outcome, kept)

@@ -10,14 +10,15 @@ HEADS = {
     "skips_without_patience": "bb2753407236f0df2965558df65a24aa29f322292dc152199ecae879e33410f7",
     "patience": "b05833f49724f0c243fba9cbe3b29d9841808d690ba7473c1f0f059cd2249bc0",
     "deferred_checks": "4a225018ba0ab79f6c988f63e11ae7bc7eb572211925c6adfe043f7402f82362",
+    "delayed_grace": "41a32bd3612259026ec7c34e217417b75ae9bba6268aafb8a04e3672f9687184",
 }
 
 
 @pytest.mark.parametrize("level", [0, pytest.param(2, marks=pytest.mark.extended)])
 @pytest.mark.parametrize("name", HEADS)
 def test_its_chain_and_its_weights_follow_from_its_rules(name, level):
-    """The two jobs with a grace have left out over a quarter of their gradients, and so are not derived."""
+    """The two earlier jobs with a grace have left out over a quarter of their gradients, and so are not derived."""
     outcome = audit(Path(__file__).parent / "progress" / name, level, head=HEADS[name])
     assert not found(outcome)
     if level == 2:
-        assert outcome.verdict == ("clean" if name == "deferred_checks" else "not derived")
+        assert outcome.verdict == ("clean" if name in ("deferred_checks", "delayed_grace") else "not derived")

@@ -86,7 +86,7 @@ def _train(cell: Cell, fidelity: str, seed: int) -> list[float]:
     tree = {
         "name": "measured",
         "seed": seed,
-        "protocol": {"name": cell.traffic, "steps": cell.steps, "validators": 1},
+        "protocol": {"name": cell.traffic, "steps": cell.steps, "verification": "sampled", "validators": 1},
         "peers": {"count": cell.n_peers, "device": "gpu_h100"},
         "topology": {"name": "complete"},
         "network": network,

@@ -69,7 +69,7 @@ def simulate_exchange(published: PublishedRound, is_tuned: bool = False) -> floa
         network["server"] = STORE
     tree = {
         "name": "published_round",
-        "protocol": {"name": published.protocol, "steps": ROUNDS, "validators": 1},
+        "protocol": {"name": published.protocol, "steps": ROUNDS, "verification": "sampled", "validators": 1},
         "peers": {"count": published.n_peers, "device": "gpu_h100"},
         "topology": {"name": "complete"},
         "network": network,

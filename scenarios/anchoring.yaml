@@ -6,6 +6,7 @@ description: >-
   bytes in the table of costs.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 80
   clip_radius: 1.2
 

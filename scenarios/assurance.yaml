@@ -9,6 +9,7 @@ seed: 1
 
 # Two of sixteen peers validate.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 12
   validators: 2
 

@@ -9,6 +9,7 @@ description: >-
 # One validator a step, so that the attack lasts a while.
 protocol:
   name: verified
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 2_000
   validators: 1
   clip_radius: 4.0

@@ -9,6 +9,7 @@ description: >-
 # Four validators recompute four random gradients in every step.
 protocol:
   name: verified
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 120
   validators: 4
   clip_radius: 0.5

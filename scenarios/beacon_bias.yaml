@@ -7,6 +7,7 @@ description: >-
 
 # One validator a step makes the difference largest.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 60
   validators: 1
   clip_radius: 1.2

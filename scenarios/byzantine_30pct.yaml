@@ -6,14 +6,11 @@ description: >-
   audits clean. Three baselines show what the attack does without protection, and what the protection costs.
 seed: 1
 
-# What the peers run: gradients are committed, clipped and averaged, and other peers recompute them.
+# What the peers run: gradients are committed, clipped and averaged. Other peers recompute each of them, and a
+# conviction undoes the steps from the invalid gradient on.
 protocol:
   name: verified
   steps: 120
-  validators: 2
-  checks: all  # each gradient gets so many checkers that one of them is honest
-  rollback_steps: auto  # a conviction restores earlier weights
-  clip_radius: 1.3
   arithmetic: {name: portable}  # the same bits on every machine, so anybody can audit the run
 
 # Who takes part: twenty peers on like machines.
@@ -58,22 +55,10 @@ learning:
       name: cosine
   evaluate_every: 5
 
-# Where batches and validators come from: randomness that nobody can predict or bias, as long as less than a third of
-# the peers collude. What a peer deals at once serves eight steps.
-beacon:
-  epoch_outputs: 32
-
 # Where commitments and verdicts go: a dedicated chain with a block every two seconds.
 chain:
   profile: app_chain
   block_time_s: 2
-
-# What is at stake: the Byzantine peers to tolerate, and 32 ETH for each peer; a quarter of a slashed stake goes to the
-# challenger.
-contracts:
-  assumed_byzantine: 6
-  deposit_wei: 32_000_000_000_000_000_000
-  reporter_percent: 25
 
 # What to compare with: the same run but for what stands here. "unverified" is the twin, against which costs are measured.
 baselines:

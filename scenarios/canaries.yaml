@@ -7,6 +7,7 @@ description: >-
 
 # A fifth of all gradients are canaries: computed with part of the batch replaced by duplicates.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 60
   canary_permille: 200
 

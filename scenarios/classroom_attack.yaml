@@ -6,6 +6,7 @@ description: >-
 
 # Two validators re-check two random peers in every step.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 80
   validators: 2
 

@@ -27,6 +27,7 @@ learning:
 baselines:
   verified:
     protocol.name: verified
+    protocol.verification: sampled
     protocol.validators: 2
     protocol.params: {}
     beacon.group: ideal

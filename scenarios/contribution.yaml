@@ -6,6 +6,7 @@ description: >-
   Shapley value of each update, agreed on by the peers and paid in one transaction.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 40
   validators: 0
 peers:

@@ -8,6 +8,7 @@ seed: 1
 
 # Twenty-four rounds, two validators in each. The job is to tolerate four Byzantine peers.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 24
   validators: 2
 contracts:

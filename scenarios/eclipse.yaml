@@ -7,6 +7,7 @@ description: >-
 
 # Five steps of the verified protocol.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 5
   validators: 1
 

@@ -6,6 +6,7 @@ description: >-
   fees, waiting and fee bumps with the baseline that has the chain to itself.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 40
   validators: 2
 peers:

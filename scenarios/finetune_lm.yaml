@@ -8,6 +8,7 @@ seed: 1
 
 # Two validators recompute two of the four gradients of each step. The radius is about the length of an honest gradient.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 26
   validators: 2
   clip_radius: 0.7

@@ -6,7 +6,6 @@ description: >-
 # Five steps of the verified protocol.
 protocol:
   steps: 5
-  validators: 1
 
 # Eight peers, each linked to four others.
 peers:

@@ -9,7 +9,6 @@ seed: 1
 # Forty steps of the verified protocol.
 protocol:
   steps: 40
-  validators: 2
 peers:
   count: 8
 topology:
@@ -21,8 +20,6 @@ adversaries:
     count: 2
 
 # The job must withstand both. That is one more than simdfl assumes by itself: they could stop it.
-contracts:
-  assumed_byzantine: 2
 
 # Samples are windows of 64 characters; accuracy is that of all next characters. For a text file of your own use
 # dataset: {name: text, params: {file: ...}}, in the folder SIMDFL_DATA; tiny_shakespeare is downloaded.

@@ -6,6 +6,7 @@ description: >-
 
 # Two validators in each of eight steps.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 8
   validators: 2
 

@@ -5,6 +5,7 @@ description: >-
   a linear model on digits, forty steps.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 40
   validators: 2
   clip_radius: 1.0

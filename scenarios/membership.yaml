@@ -6,6 +6,7 @@ description: >-
   removed meanwhile.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 60
   clip_radius: 1.0
 

@@ -8,6 +8,7 @@ seed: 1
 
 # Forty rounds, two validators in each.
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 40
   validators: 2
   clip_radius: 3

@@ -9,16 +9,10 @@ seed: 1
 
 protocol:
   steps: 48
-  validators: 0
-  checks: all  # three checkers for each update, of which one is honest
-  replay_steps: 8  # residuals and moments restart every eight rounds, so that anybody can replay them
-  rollback_steps: auto
   clip_radius: 3
 
 contracts:
   assumed_byzantine: 3
-  absence: pause
-  grace_percent: 25
 
 # One accelerator each, on a link of 1 Gbit/s.
 peers:
@@ -74,9 +68,7 @@ beacon:
 baselines:
   # Two validators sample the updates. They can be shown a residual, but no moments, so these restart in each round.
   validators_alone:
-    protocol.replay_steps: 0
     protocol.checks: 0
-    protocol.validators: 2
     protocol.rollback_steps: 0
   undefended:
     protocol.name: all_reduce

@@ -10,18 +10,14 @@ seed: 1
 protocol:
   name: verified
   steps: 160
-  validators: 0  # the checkers recompute every gradient
   checks: 3  # an invalid gradient escapes them with a probability of about 1 %
   clip_radius: 1.3
   exchange: partitioned  # the traffic of all-reduce, with a checked sum
-  rollback_steps: auto  # a conviction restores earlier weights
   arithmetic: {name: exact}  # peers and auditors need the same kind of processor; portable doubles the computing
 
 # The job tolerates six Byzantine peers, and waits instead of aborting if too many peers are absent.
 contracts:
   assumed_byzantine: 6
-  absence: pause
-  grace_percent: 25  # once all but six peers have acted, the others get a quarter more time
   short_deadlines: lengthen  # a deadline that you set too short for these gradients grows, with a notice
 
 # One GPU each, with latencies measured between the regions of the world.

@@ -7,7 +7,6 @@ description: >-
 # Ten steps of the verified protocol.
 protocol:
   steps: 10
-  validators: 1
 
 # Six peers, each connected with each; two are cut off from the others for a while.
 peers:

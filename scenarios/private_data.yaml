@@ -6,6 +6,7 @@ description: >-
   were disclosed. Three peers flip their gradients' sign.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 60
   clip_radius: 1.0
 

@@ -6,6 +6,7 @@ description: >-
   lie on top. The baseline has a block every eight seconds, and each is final at once.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 40
   validators: 2
 peers:

@@ -6,6 +6,7 @@ description: >-
   lets peers dispute (EthDKG's pattern): the same verdicts for a fraction of the gas.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 32
   validators: 2
 peers:

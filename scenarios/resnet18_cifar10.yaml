@@ -9,7 +9,6 @@ seed: 1
 # A hundred steps; parts of 5.6 MB take their time.
 protocol:
   steps: 100
-  validators: 1
 peers:
   count: 8
   device: gpu_rtx4090

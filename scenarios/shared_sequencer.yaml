@@ -7,6 +7,7 @@ description: >-
   share of slots is lost, in shorter and longer runs.
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 40
   validators: 2
 peers:

@@ -8,6 +8,7 @@ description: >-
 seed: 1
 
 protocol:
+  verification: sampled  # validators alone; without this line, a job gets the safe defaults
   steps: 1
   validators: 10
 peers:

@@ -6,6 +6,7 @@ description: >-
 seed: 2
 protocol:
   steps: 5
+  verification: sampled
   validators: 1
   arithmetic: {name: portable}
 peers: {count: 6}

@@ -10,7 +10,7 @@ unverified_twin: false
 # The training of open_training, with fewer peers and steps.
 base:
   name: benefit_of_verification
-  protocol: {name: parameter_server, steps: 120}
+  protocol: {name: parameter_server, steps: 120, verification: sampled}  # a variant states each defence
   peers: {count: 10}
   learning:
     partition: {name: dirichlet, params: {alpha: 0.3}}

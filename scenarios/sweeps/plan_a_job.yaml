@@ -8,7 +8,7 @@ seeds: 1
 
 base:
   name: plan_a_job
-  protocol: {steps: 40, exchange: partitioned, rollback_steps: auto}
+  protocol: {steps: 40, verification: sampled, exchange: partitioned, rollback_steps: auto}
   # The job tolerates nine Byzantine peers.
   contracts: {assumed_byzantine: 9, absence: pause}
   # Each H100 sustains 40 % of its peak: 396 TFLOP/s in bfloat16.

@@ -38,7 +38,7 @@ variants:
     secure buckets, median:
       protocol: {name: secure_aggregation, params.bucket_size: 3, rule: median}
     verified:
-      protocol: {name: verified, clip_radius: 1.0}
+      protocol: {name: verified, verification: sampled, clip_radius: 1.0}
       beacon.group: ideal
       contracts.assumed_byzantine: 3
   attackers:

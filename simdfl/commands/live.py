@@ -20,15 +20,19 @@ def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out
     with importing():
         from simdfl.execution.workers import start_server
         from simdfl.scenario import load
-        from simdfl.scenario.contract_terms import HALF_PERCENT
+        from simdfl.scenario.applicability import HALF_PERCENT
         from simdfl.scenario.parsing.conflicts import in_full
+        from simdfl.scenario.verification import derived_values
     try:
         loaded = load(scenario, overrides, seed=seed, out=out)
     except UserError as error:
         raise UserError(in_full(error)) from None
     is_packed = loaded.scenario.beacon.threshold_percent is None
-    if is_packed:
-        loaded = load(scenario, [*overrides, f"beacon.threshold_percent={HALF_PERCENT}"], seed=seed, out=out)
+    limits = [f"beacon.threshold_percent={HALF_PERCENT}"] if is_packed else []
+    if dict(derived_values(loaded.scenario)).get("protocol.replay_steps"):  # live peers replay nothing
+        limits.append("protocol.replay_steps=0")
+    if limits:
+        loaded = load(scenario, [*overrides, *limits], seed=seed, out=out)
     look_in_working_folder()
     start_server()  # it imports the peers' libraries while this process imports its own
     with importing():

@@ -3,14 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 
-from simdfl.formats.defaults import Settings, complete_keys
+from simdfl.formats.defaults import Settings, complete_keys, frozen
 from simdfl.formats.old_keys import has_removed_keys, move_baseline_partition, move_partition, translate
 from simdfl.notices import Notice
+from simdfl.plugins.protocols import SHIPPED
 from simdfl.support.trees import value_at
 
 SECTIONS = frozenset({"protocol", "peers", "network", "learning", "beacon", "chain", "contracts", "output"})
 """Every release has written these out."""
+ONCE_IGNORED = {
+    "protocol.checks": 0,
+    "protocol.replay_steps": 0,
+    "protocol.rollback_steps": 0,
+    "protocol.participation": 1.0,
+    "contracts.absence": "penalise",
+    "contracts.grace_percent": 0,
+}
+"""Keys that are refused where no protocol uses them, with the values that state nothing."""
 
 
 def upgrade(settings: Settings) -> list[Notice]:
@@ -38,7 +49,29 @@ def upgrade(settings: Settings) -> list[Notice]:
     move_partition(settings)
     complete_keys(settings, "job")
     complete_keys(settings, "simulation")
+    with suppress(LookupError, TypeError):  # validation reports a section that has another form
+        _drop_idle_keys(settings)
     return differences
+
+
+def _drop_idle_keys(settings: Settings) -> None:
+    """Switch off what earlier releases ignored with a notice, and a scenario may no longer state."""
+    protocol, learning, contracts = settings["protocol"], settings["learning"], settings["contracts"]
+    feedback = learning["compression"]["error_feedback"]
+    if feedback is None:
+        feedback = frozen()["error_feedback"].get(learning["compression"]["name"])
+    has_secrets = learning["privacy"]["data"] == "private" or (feedback and not protocol["replay_steps"])
+    if has_secrets or protocol["arithmetic"]["name"] == "tolerant":
+        protocol["checks"] = 0
+    if not (protocol["validators"] or protocol["checks"]):
+        protocol["rollback_steps"] = 0
+    if contracts["absence"] != "pause":
+        contracts["grace_percent"] = 0
+    if protocol["name"] in SHIPPED and not settings["baselines"]:
+        for key, idle in ONCE_IGNORED.items():
+            if not SHIPPED[protocol["name"]].uses(key):
+                section, _, name = key.partition(".")
+                settings[section][name] = idle
 
 
 def _restore_moments(settings: Settings) -> Iterator[Notice]:

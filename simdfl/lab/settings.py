@@ -175,6 +175,7 @@ class Settings(Closed):
                 "protocol": {
                     "name": PROTOCOLS[self.defence],
                     "steps": self.steps,
+                    "verification": "sampled",  # a lesson adds one defence at a time
                     "validators": self.validators if self.defence == "check" else 0,
                     "clip_radius": float(self.radius),
                     "canary_permille": 10 * self.mistakes if self.defence == "check" else 0,

@@ -10,8 +10,7 @@ from simdfl.errors import UserError
 from simdfl.notices import Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import IGNORED_LIVE, LIVE, fields_by_key, is_within, marked
-from simdfl.scenario.contract_terms import HALF_PERCENT
+from simdfl.scenario.applicability import HALF_PERCENT, IGNORED_LIVE, LIVE, fields_by_key, is_within, marked
 from simdfl.scenario.inert_keys import changed_keys, is_changed
 from simdfl.simulation import World
 from simdfl.simulation.assembly.roles import roles

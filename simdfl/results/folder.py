@@ -130,7 +130,7 @@ def _write_all(folder: Path, loaded: Loaded, results: dict[str, RunResult], tabl
     if loaded.baseline_of is not None:
         private += private_inputs(loaded.baseline_of)
     scenario = without_inputs(with_graph_as_file(loaded.scenario), private)
-    (folder / SCENARIO).write_text(published(scenario), encoding="utf-8")
+    (folder / SCENARIO).write_text(published(scenario, loaded.derived), encoding="utf-8")
     copy_files(scenario.model_dump(), folder)
     (folder / SUMMARY).write_text(summary_text(tables), encoding="utf-8")
     for name, table in tables.tables.items():

@@ -34,6 +34,9 @@ LIVE = Mark("A live run accepts other values than the default.")
 IGNORED_LIVE = Mark("A live run accepts other values than the default, and ignores them with a notice.")
 UNDECLARED = Mark("A job's manifest leaves it out, as it concerns only the simulation or other protocols.")
 MUST_APPLY = Mark("It is refused, in place of a notice, if none of the protocols that run uses it.")
+DERIVED = Mark("Unless it is stated, a verified job derives it; see :mod:`simdfl.scenario.verification`.")
+HALF_PERCENT = 50
+"""Shares that recover the secret of a dealing with only one, % of the receivers."""
 BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks", "replay_steps"})
 """The keys of the section ``protocol`` that a job declares, but from which none of its random draws follow."""
 
@@ -99,6 +102,19 @@ def can_convict(settings: Any) -> bool:
 def has_grace(settings: Any) -> bool:
     """Return whether a job's phases wait only a grace for the peers beyond their quorum."""
     return bool(settings.contracts.grace_percent) and settings.contracts.absence == "pause"
+
+
+def obstacle_to_pausing(settings: Any) -> tuple[str, str] | None:
+    """Return why a job could not pause, and the setting that removes this obstacle."""
+    beacon = settings.beacon
+    if settings.protocol.anchoring.policy == "epoch":
+        return "the sidechain cannot pause, as its peers make its blocks", "protocol.anchoring.policy: step"
+    if not beacon.scheme.startswith("pvss"):
+        return f"pause recovers absent peers' secrets, which {beacon.scheme} cannot", "beacon.scheme: pvss_ldei"
+    if (beacon.threshold_percent or 0) > HALF_PERCENT:
+        why = "under pause, recovering a packed secret would expose its dealer's next ones"
+        return why, f"beacon.threshold_percent: {HALF_PERCENT}"
+    return None
 
 
 @cache

@@ -18,6 +18,7 @@ from simdfl.notices import INERT_KEY, Notice
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.scenario.applicability import (
     BESIDE_CONTRACTS,
+    DERIVED,
     UNDECLARED,
     NoEffect,
     is_within,
@@ -58,6 +59,7 @@ def _has_own_graph(scenario: Scenario) -> bool:
     )
 
 
+DERIVED_KEYS = frozenset(marked(Scenario, DERIVED))
 CONDITIONS = tuple(
     Condition(" ".join(key for key in marks_by_key(Scenario) if is_within(key, [path])), mark.holds, mark.words)
     for path, marks in marks_by_key(Scenario).items()
@@ -70,19 +72,22 @@ CONDITIONS = tuple(
 def changed_keys(section: BaseModel, other: Any = None, path: str = "") -> Iterator[str]:
     """Yield the keys whose values differ from those of another scenario or section, or from their defaults.
 
-    A list, and a section that only one of the two has, count as one key.
+    A list, and a section that only one of the two has, count as one key. Derived values do not count.
 
     >>> list(changed_keys(Scenario(name="x", seed=2, peers={"count": 16, "speed_spread": 0.5})))
     ['name', 'seed', 'peers.speed_spread']
     """
-    for key in type(section).model_fields:
+    for key, field in type(section).model_fields.items():
+        is_derived = f"{path}{key}" in DERIVED_KEYS and key not in section.model_fields_set
+        if is_derived or field.exclude:
+            continue
         value = getattr(section, key)
         usual = default_of(type(section), key) if other is None else getattr(other, key)
         if value == usual:
             continue
         if isinstance(value, BaseModel):
             inside = list(changed_keys(value, usual, f"{path}{key}."))
-            yield from inside or [f"{path}{key}"]
+            yield from inside or ([f"{path}{key}"] if usual is None else [])
         else:
             yield f"{path}{key}"
 

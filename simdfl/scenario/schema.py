@@ -42,6 +42,7 @@ from simdfl.scenario.sections import (
     Protocol,
     Topology,
 )
+from simdfl.scenario.verification import check_checkers, check_grace, check_rollbacks, derive
 
 # They do not change a run: the words about it, where it goes, and what runs beside it.
 NOT_DIGESTED = {"description", "baselines", "output"}
@@ -113,6 +114,7 @@ class Scenario(Section):
 
     @model_validator(mode="after")
     def _check(self) -> Scenario:
+        derive(self)
         checks = (
             check_limits,
             check_voters,
@@ -124,6 +126,9 @@ class Scenario(Section):
             check_membership,
             check_degree,
             check_disclosure,
+            check_checkers,
+            check_rollbacks,
+            check_grace,
             lambda scenario: check_privacy(scenario.learning.privacy, scenario.protocol),
         )
         check_all(self, checks)

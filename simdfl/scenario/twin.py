@@ -17,6 +17,7 @@ from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.inert_keys import inert_keys
 from simdfl.scenario.schema import Scenario, scenario_digest
 from simdfl.scenario.sections import Output, PeerTurn, RuleConfig
+from simdfl.scenario.verification import derived_values
 
 TWIN = "unverified twin"
 """The name under which it runs; no baseline's name has a space."""
@@ -37,7 +38,8 @@ def unverified_twin(scenario: Scenario) -> Scenario:
     ('all_reduce', None, 0.1)
     """
     trained = _without_unused(scenario, "learning.")  # what the scenario ignores, its twin must not use
-    trained = _reset(trained, ("learning", "privacy", "leakage"))
+    for key in ("learning.privacy.leakage", "protocol.verification", *dict(derived_values(scenario))):
+        trained = _reset(trained, key.split("."))
     if trained.learning.privacy.has_central_noise:  # it goes with the server
         trained = _reset(trained, ("learning", "privacy", "dp"))
     if _twin_protocol(scenario) in SHIPPED:  # an own twin may share its protocol's parameters

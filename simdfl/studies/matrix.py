@@ -16,11 +16,11 @@ from simdfl.plugins.protocols import SHIPPED
 from simdfl.plugins.registry import find
 from simdfl.protocols import PROTOCOLS
 from simdfl.scenario import Scenario, load, scenario_digest
+from simdfl.scenario.applicability import obstacle_to_pausing
 from simdfl.scenario.contract_terms import (
     check_exchange,
     is_partitioned,
     obstacle_to_partitions,
-    obstacle_to_pausing,
     pause_s,
 )
 from simdfl.simulation import RunResult, build

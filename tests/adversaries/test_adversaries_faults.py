@@ -149,7 +149,12 @@ def test_groups_that_cannot_be_are_one_sentence(override, sentence):
     assert sentence in str(caught.value)
 
 
-VERIFIED = ("contracts={deal_s: 22, commit_s: 24, probation_steps: 2}", "beacon.group=ideal", "protocol.steps=36")
+VERIFIED = (
+    "protocol.verification=sampled",
+    "contracts={deal_s: 22, commit_s: 24, probation_steps: 2}",
+    "beacon.group=ideal",
+    "protocol.steps=36",
+)
 
 
 def test_a_peer_that_is_still_away_after_its_rest_loses_its_seat_and_comes_back_on_probation():

@@ -18,7 +18,7 @@ WORLD = """
 name: free
 topology: {name: complete}
 peers: {count: 6}
-protocol: {steps: 4, validators: 1}
+protocol: {verification: sampled, steps: 4, validators: 1}
 beacon: {group: ideal}
 learning: {dataset: {name: synthetic, params: {n_train: 200, n_test: 50, dim: 4, n_classes: 3}},
   model: {name: logistic}, batch_size: 4, evaluate_every: 100}

@@ -17,7 +17,7 @@ from simdfl.testing import make_coalition, make_turn
 
 RUN = """
 name: turning
-protocol: {steps: 3, validators: 1}
+protocol: {verification: sampled, steps: 3, validators: 1}
 peers: {count: 14}
 topology: {name: complete}
 beacon: {group: ideal}

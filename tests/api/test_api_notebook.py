@@ -17,10 +17,6 @@ from nbformat.v4 import new_code_cell, new_notebook
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 1200
-SMALL = (
-    '"protocol.steps": 3, "peers.count": 8, "contracts.assumed_byzantine": 2, "beacon.group": "ideal", '
-    '"learning.evaluate_every": 1, "adversaries.0.start_step": 1, '
-)
 """What makes the README's run a short one."""
 
 OWN_DATA = """
@@ -83,13 +79,12 @@ def shown(cell: nbformat.NotebookNode, kind: str = "text/html") -> str:
 def test_the_readme_s_snippet_runs_in_a_notebook(notebook: NotebookClient) -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     [snippet] = [block for block in re.findall(r"```python\n(.*?)```", text, flags=re.S) if "simulate" in block]
-    assert '"byzantine_30pct", {' in snippet
-    short = snippet.replace('"byzantine_30pct", {', f'"byzantine_30pct", {{{SMALL}')
     checks = "import matplotlib; assert isinstance(run.plot('accuracy'), matplotlib.axes.Axes)"
+    checks += "; assert run.figures['invalid_gradients_kept'] == 0"
     again = "run.save('folder'); assert simdfl.load('folder').digest == run.digest; run"
-    _, _, replay, last = execute(notebook, short, checks, "run.replay()", again)
+    _, _, replay, last = execute(notebook, snippet, checks, "run.replay()", again)
     assert "<iframe" in shown(replay)
-    assert "6 of them" not in shown(last)
+    assert "3 of them" in shown(last)
     assert "<table>" in shown(last)
     assert (Path(notebook.resources["metadata"]["path"]) / "folder" / "steps.parquet").exists()
 

@@ -21,7 +21,7 @@ from simdfl.simulation import World, build
 STEPS = 100
 TEXT = f"""
 name: chosen
-protocol: {{steps: {STEPS}, validators: 3}}
+protocol: {{verification: sampled, steps: {STEPS}, validators: 3}}
 peers: {{count: 7}}
 topology: {{name: complete}}
 membership: [{{count: 1, join_step: 1000}}]  # invited, and never comes

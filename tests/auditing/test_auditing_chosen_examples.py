@@ -13,6 +13,7 @@ from simdfl.peers.behaviour import Turn
 from simdfl.scenario import load
 from simdfl.simulation import build
 from tests.support.audited_run import COMMIT_S, audit, build_run, left_open, publish, run_once
+from tests.support.small_runs import ONE_VALIDATOR
 
 ALL_ARE_NEEDED = ("peers.count=6", "protocol.validators=1", "contracts.assumed_byzantine=2")
 """Five peers contribute, and a step needs five gradients. So who sends its own to nobody need not even rest."""
@@ -24,7 +25,9 @@ def test_the_audit_is_inconclusive_if_every_batch_with_one_class_is_skipped(tmp_
 
     The audit must report `excluded_gradients`.
     """
-    world = build(load("quick", [*ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=40"]).scenario)
+    world = build(
+        load("quick", [*ONE_VALIDATOR, *ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=40"]).scenario
+    )
     labels, history = world.training.engine.dataset.y_train, world.chain.history
 
     def has_no_eight(turn: Turn, receiver: int) -> bool:

@@ -17,6 +17,7 @@ from simdfl.results.storage.publication import write_records
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, left_open, publish
+from tests.support.small_runs import SAMPLING
 
 MARK = [0, 8, 16, 24, 32, 40, 48, 56]
 """The left edge of a digit, which is nearly always black."""
@@ -78,7 +79,7 @@ def test_the_audit_flags_forged_updates_that_install_chosen_weights(
     """
     steps, radius, liars = 70, 1e-4, {0, 1, 2, 3}
     settings = (f"protocol.steps={steps}", f"protocol.clip_radius={radius}", "seed=2")
-    world = build(loads("name: x", "x", settings).scenario)
+    world = build(loads(SAMPLING, "x", settings).scenario)
     target, unit, history = other_model(world, ~unit_zero()), unit_zero(), world.chain.history
     honest, forged = Job.aggregate, {}
 
@@ -133,7 +134,7 @@ def test_a_forged_last_update_is_not_derived_under_default_settings(
     any aggregate.
     """
     steps, liars, load = 100, set(range(32)), 52.0
-    world = build(loads("name: x", "x", ("peers.count=100",)).scenario)
+    world = build(loads(SAMPLING, "x", ("peers.count=100",)).scenario)
     for peer in world.peers[66:]:
         peer.membership.enter_job = lambda: iter(())
     history, honest, forged = world.chain.history, Job.aggregate, {}
@@ -228,7 +229,7 @@ def test_weight_decay_does_not_mask_the_effect_of_invalid_gradients(tmp_path: Pa
         "learning.optimiser.params={decay: 0.01}",
         "learning.model.params={hidden: [256]}",
     )
-    world = build(loads("name: x", "x", settings).scenario)
+    world = build(loads(SAMPLING, "x", settings).scenario)
     target = other_model(world, np.ones(world.training.n_parameters, bool))
     target = 3.0 * target / np.linalg.norm(target)
     steer(world, {0, 1, 2, 3}, target, 4, 0.01)

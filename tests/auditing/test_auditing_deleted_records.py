@@ -18,6 +18,7 @@ from simdfl.results.storage.publication import write_records
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, build_run, found, left_open, publish
+from tests.support.small_runs import SAMPLING
 
 LIAR = "adversaries=[{name: sign_flip, peers: [0]}]"
 TOP_K = "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}"
@@ -36,7 +37,7 @@ def test_deleting_an_invalid_gradient_does_not_excuse_colluding_validators_when_
 
     No majority commits to weights before the end, so the audit cannot confirm the weights after that step.
     """
-    world = build(loads("name: x", "x", ("adversaries=[{name: wrong_batch, peers: [0]}]",)).scenario)
+    world = build(loads(SAMPLING, "x", ("adversaries=[{name: wrong_batch, peers: [0]}]",)).scenario)
     let_all_pass(world)
 
     def name_nothing(peer: int, submit: Any, *call: Any, **more: Any) -> Any:
@@ -74,7 +75,7 @@ def test_voters_that_acquit_an_invalid_gradient_count_as_byzantine(
     convicts_accuser: bool, tmp_path: Path
 ) -> None:
     """Half of the voters acquit, so nobody is banned. The audit must report `too_many_byzantine`."""
-    world = build(loads("name: x", "x", (LIAR, "protocol.steps=60")).scenario)
+    world = build(loads(SAMPLING, "x", (LIAR, "protocol.steps=60")).scenario)
     for peer in world.peers[:8]:
         peer.behaviour.votes = lambda case, guilty: [case["accuser"]] * convicts_accuser
     result = world.run()
@@ -106,7 +107,7 @@ def test_deleting_residuals_cannot_get_an_honest_peer_named_for_invalid_gradient
 def leave_behind(victim: int, step: int, *more: str) -> Any:
     """Return a world in which all but the victim leave peer 0's gradient of one step out of the aggregate."""
     lie = f"adversaries=[{{name: sign_flip, peers: [0], start_step: {step}, stop_step: {step + 1}}}]"
-    world = build(loads("name: x", "x", (lie, *more)).scenario)
+    world = build(loads(SAMPLING, "x", (lie, *more)).scenario)
     world.observer._honest -= {victim}  # the majority publishes the run
 
     def update(peer: Any, true: Any, record: Any) -> Any:
@@ -236,7 +237,7 @@ def test_a_full_audit_blames_no_honest_newcomer_whose_weights_differ_after_a_for
         *("protocol.steps=9", "contracts.probation_steps=20", "membership=[{count: 1, join_step: 1}]", "seed=3"),
         "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
     )
-    victim = build(loads("name: x", "x", (*more, "adversaries=[{name: sign_flip, peers: [0]}]")).scenario)
+    victim = build(loads(SAMPLING, "x", (*more, "adversaries=[{name: sign_flip, peers: [0]}]")).scenario)
     victim = victim.job.terms.latecomers[0]
     world = leave_behind(victim, step, *more)
     assert world.job.terms.latecomers == (victim,)

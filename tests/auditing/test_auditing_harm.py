@@ -35,6 +35,7 @@ from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from simdfl.support.formatting import percent
 from tests.support.audited_run import COMMIT_S, Forger, audit, build_run, left_open, publish
+from tests.support.small_runs import SAMPLING
 
 
 class Silencer(Byzantine):
@@ -62,7 +63,7 @@ def test_early_invalid_gradients_that_keep_the_model_from_learning_are_not_deriv
     learning = ("learning.optimiser.params={decay: 0.01}", "learning.model.params={hidden: [128, 16]}")
     liars = f"adversaries=[{{name: '{__name__}:Silencer', count: 4, stop_step: 1}}]"
     settings = (*learning, "protocol.clip_radius=18", "beacon.group=ideal", liars)
-    outcome = audit(publish(tmp_path / "run", build(loads("name: x", "x", settings).scenario).run()), 2)
+    outcome = audit(publish(tmp_path / "run", build(loads(SAMPLING, "x", settings).scenario).run()), 2)
     assert outcome.tested.right < 0.35 < 0.9 < outcome.tested.right_without_lies
     assert outcome.verdict == "not derived"
 
@@ -243,7 +244,7 @@ def test_tampering_with_aggregates_cannot_get_an_honest_peer_named(tmp_path: Pat
     liars = f"{{name: sign_flip, peers: [0, 1, 2], start_step: {STEP - 1}, stop_step: {STEP + 1}}}"
     back = f"params: {{return_after_s: {COMMIT_S + 10}}}"
     away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, {back}}}"
-    world = build(loads("name: x", "x", (f"adversaries=[{liars}]", f"faults=[{away}]")).scenario)
+    world = build(loads(SAMPLING, "x", (f"adversaries=[{liars}]", f"faults=[{away}]")).scenario)
 
     def name_other_weights(submit: Callable[..., int], *call: object, **more: object) -> None:
         submit(*((*call[:-1], bytes(32)) if call[1:3] in (("commit", STEP), ("attest", STEP)) else call), **more)

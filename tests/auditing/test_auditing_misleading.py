@@ -21,6 +21,7 @@ from simdfl.results.storage.publication import write_records
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, audit_with_head, build_run, found, publish, run_once
+from tests.support.small_runs import SAMPLING
 
 
 @pytest.mark.slow
@@ -179,7 +180,7 @@ def test_a_true_aggregate_is_no_violation_when_invalid_gradients_round_to_one_po
         *("protocol.steps=3", "protocol.validators=1", f"contracts.assumed_byzantine={liars}"),
         *("protocol.clip_radius=0.1", "learning.model.params={hidden: [512, 512]}"),
     )
-    world = build(loads("name: x", "x", settings, seed=1).scenario)
+    world = build(loads(SAMPLING, "x", settings, seed=1).scenario)
     made: dict[str, Any] = {}
 
     def gradient(turn: Any) -> np.ndarray:

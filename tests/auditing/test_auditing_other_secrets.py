@@ -23,6 +23,7 @@ from simdfl.results.storage.publication import signed_call, write_lines
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, audit_with_head, build_run, convicted_of, left_open, publish, signed
+from tests.support.small_runs import SAMPLING
 
 STEPS, JUNK, GAS = 12, b"no transcript", 10**8
 
@@ -164,7 +165,7 @@ def test_a_forged_chain_that_bans_the_attacker_for_another_offence_fails_the_aud
 def run_with_a_stand_in(liar: int, first: int) -> tuple[Any, Any]:
     """From step `first` on, a liar uses the examples of the next peer, its accomplice, which has left."""
     leaves = f"turns=[{{peer: {liar + 1}, step: {first - 1}, becomes: leave}}]"
-    world = build(loads("name: x", "x", (f"protocol.steps={STEPS}", leaves), seed=1).scenario)
+    world = build(loads(SAMPLING, "x", (f"protocol.steps={STEPS}", leaves), seed=1).scenario)
     world.peers[liar].behaviour.gradient = lambda turn: turn.gradient_of(liar + (turn.step >= first))
     return world, world.run()
 

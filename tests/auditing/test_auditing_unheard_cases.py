@@ -20,6 +20,7 @@ from simdfl.peers.powers import Powers
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, audit_with_head, build_run, left_open, publish
+from tests.support.small_runs import SAMPLING
 
 FEW_LIARS = (
     *("peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1"),
@@ -59,7 +60,7 @@ def test_an_invalid_gradient_is_reported_if_its_sender_gets_itself_banned_before
     """
     liar = f"adversaries=[{{name: '{__name__}:BansItself', count: 1}}]"
     cheap = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=20", liar)
-    result = build(loads("name: x", "x", cheap, seed=1).scenario).run()
+    result = build(loads(SAMPLING, "x", cheap, seed=1).scenario).run()
     assert "Accused" not in {event.name for block in result.blocks for event in block.events}
     folder = publish(tmp_path / "run", result)
     [lie] = audit(folder, 0).wrong
@@ -188,5 +189,5 @@ def test_a_chain_only_audit_does_not_blame_voters_when_a_ban_cuts_a_dispute_shor
     """
     liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"
     job = ("beacon.group=ideal", "learning.model.name=logistic", "learning.privacy.data=private")
-    result = build(loads("name: x", "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()
+    result = build(loads(SAMPLING, "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()
     assert audit_with_head(tmp_path / "run", result, 0).verdict == "derived with lies"

@@ -17,7 +17,7 @@ from simdfl.auditing.verdicts import EXIT_STATUS
 
 ROOT = Path(__file__).resolve().parents[2]
 SCENARIO = """name: long
-protocol: {{steps: {steps}, validators: 1}}
+protocol: {{verification: sampled, steps: {steps}, validators: 1}}
 peers: {{count: 6}}
 topology: {{name: complete}}
 learning:

@@ -26,7 +26,7 @@ from bench_training import cost_of_run
 PEERS = 8
 SCENARIO = f"""
 name: host
-protocol: {{steps: 16, validators: 1}}
+protocol: {{verification: sampled, steps: 16, validators: 1}}
 peers: {{count: {PEERS}}}
 topology: {{name: complete}}
 beacon: {{group: ideal}}

@@ -151,7 +151,7 @@ def test_peers_hear_of_a_block_when_so_many_lie_on_it(finality):
 
 TEXT = """
 name: forks
-protocol: {steps: 6, validators: 1}
+protocol: {verification: sampled, steps: 6, validators: 1}
 peers: {count: 6}
 topology: {name: complete}
 beacon: {group: ideal, epoch_outputs: 16}
@@ -165,7 +165,7 @@ FORKS = "[{at_s: 3, depth: 1}, {at_s: 150, depth: 3}, {at_s: 154, depth: 2}, {at
 
 @cache
 def live(*changes):
-    world = build(loads(TEXT, "forks", list(changes)).scenario)
+    world = build(loads(TEXT, "forks", ["protocol.verification=sampled", *changes]).scenario)
     return world, world.run()
 
 

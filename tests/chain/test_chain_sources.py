@@ -155,7 +155,7 @@ def test_no_job_begins_in_which_the_last_recovery_could_not_draw_the_validators(
     """The transaction that reconstructs the last secret also draws the validators. If it ran out of gas, a few
     peers could abort the job by withholding their secrets.
     """
-    text = "name: x\npeers: {count: 200}"
+    text = "name: x\nprotocol: {verification: sampled}\npeers: {count: 200}"
     assert chain_profile(loads(text, "x").scenario)
     with pytest.raises(UserError, match=r"protocol\.validators: .* not enough gas"):
         chain_profile(loads(text, "x", [many]).scenario)

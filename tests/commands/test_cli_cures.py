@@ -22,6 +22,9 @@ from simdfl.simulation import build
 
 pytestmark = pytest.mark.extended
 DEMO = re.sub(r" *#.*", "", (SHIPPED / "byzantine_30pct.yaml").read_text())
+DEMO = DEMO.replace("  steps: 120\n", "  steps: 120\n  validators: 2\n")
+DEMO += "contracts:\n  assumed_byzantine: 6\n  deposit_wei: 32_000_000_000_000_000_000\n"
+"""The demo, with some keys of verification that users edit."""
 SMALL = "name: small\npeers: {count: 6}\nprotocol: {name: all_reduce, steps: 2}\n"
 FILE = Path("mine.yaml")
 EDIT = re.compile(r"  (add|change|remove) +([\w.]+)(?:: (.*?))?(?:  # mine.yaml:(\d+))?")
@@ -85,7 +88,7 @@ REFUSED = {
     "churn_at_top": {"seed: 1\n": "seed: 1\nchurn: 0.1\n"},
     "scale": {"    params:\n      scale: 1000\n": "    scale: 10\n"},
     "partitioned_tolerant": under("protocol", "exchange: partitioned") | {"name: portable": "name: tolerant"},
-    "short_rollback": {"rollback_steps: auto": "rollback_steps: 5", "checks: all": "checks: 0"},
+    "short_rollback": under("protocol", "rollback_steps: 5\n  checks: 0"),
     "pause": under("contracts", "pause: true"),
     "partitioned": under("protocol", "partitioned: true"),
     "not_iid": under("learning", "iid: false"),

@@ -137,7 +137,7 @@ SIZES = [
     ),
     (
         "contracts.assumed_byzantine=3",
-        "3 Byzantine peers could be half of the contributors (n=6, validators=1); use at most 2",
+        "3 Byzantine peers could be half of the contributors (n=6, validators=0); use at most 2",
     ),
     (
         "contracts={commit_s: 5, vote_s: 11}",

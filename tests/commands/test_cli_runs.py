@@ -115,6 +115,7 @@ def test_no_baselines_runs_the_scenario_alone(tmp_path: Path, quick_text: str, r
 def test_an_aborted_job_ends_with_one_and_its_results(tmp_path: Path, run_here: Run) -> None:
     """One peer loses its seat, and the liars that may be left could be half of the contributors: a result."""
     changes = ["contracts.assumed_byzantine=2", "adversaries=[{name: withhold_reveal, count: 1, start_step: 2}]"]
+    changes += ["protocol={verification: sampled, validators: 1}"]
     options = [word for change in changes for word in ("--set", change)]
     status, told, complaints = run_here(QUICK, "--out", "out", *options)
     assert (status, complaints) == (1, "")

@@ -29,7 +29,14 @@ VARIANTS = {
 """The quick scenarios hardly show transfer times: their models fit two packets, or steps end with blocks."""
 UNPORTABLE = {"tolerant_devices", "committee"}
 """The last bit of a loss can change a committee's score, and so whom it seats."""
-SAMPLED_DEMO = {"byzantine_30pct_sampled": ("byzantine_30pct", "protocol.checks=0", "protocol.rollback_steps=0")}
+SAMPLED_DEMO = {
+    "byzantine_30pct_sampled": (
+        "byzantine_30pct",
+        "protocol={verification: sampled, clip_radius: 1.3}",
+        "beacon.epoch_outputs=32",
+        "contracts.assumed_byzantine=6",
+    )
+}
 """With these two keys, the demo gives the results of release 0.6.0."""
 PORTABLE = [*(name for name in QUICK if name not in UNPORTABLE), "cross_silo", *VARIANTS, *SAMPLED_DEMO]
 BY_BLAS = {"cnn_digits", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}

@@ -15,7 +15,7 @@ import simdfl.parameters
 from adversaries import ADVERSARIES
 from simdfl.cli import main
 from simdfl.network.flow import shares
-from simdfl.scenario import load
+from simdfl.scenario import load, show
 from simdfl.scenario.schema import json_schema
 from simdfl.simulation import build
 
@@ -126,7 +126,7 @@ def test_every_key_of_a_scenario_is_explained(generated: ModuleType) -> None:
 
 def test_what_the_reference_calls_a_default_is_one(generated: ModuleType) -> None:
     text = "\n".join(generated.scenario_keys())
-    quick = load(ROOT / "scenarios" / "quick.yaml").scenario.model_dump(mode="json")
+    quick = yaml.safe_load(show(load(ROOT / "scenarios" / "quick.yaml").scenario))
     defaults = re.findall(r"^\* `(chain\.\w+|contracts\.\w+)`: .*(?:, |\*)(.*) unless given", text, flags=re.M)
     assert defaults
     for key, default in defaults:

@@ -28,7 +28,7 @@ from tests.freeplay.tape import Row
 
 RUN = """
 name: published
-protocol: {steps: 6, validators: 2}
+protocol: {verification: sampled, steps: 6, validators: 2}
 peers: {count: 8}
 topology: {name: complete}
 beacon: {group: ideal, epoch_outputs: 24}

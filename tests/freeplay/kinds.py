@@ -12,6 +12,7 @@ from tests.freeplay.campaign import Player
 
 RUN = """
 name: free_world
+protocol: {verification: sampled}
 learning: {dataset: {name: synthetic, params: {n_train: 200, n_test: 100, dim: 4, n_classes: 3}},
   model: {name: logistic}, batch_size: 4, evaluate_every: 100}
 """

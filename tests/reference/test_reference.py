@@ -90,6 +90,7 @@ def settings_of(d):
         learning["local_steps"] = rounds | {"optimiser": optimisers.setting(d.inner) | {"schedule": schedule}}
     protocol = {"name": d.protocol, "steps": STEPS, "participation": d.cohort / d.n, "clip_radius": 1}
     protocol["rule"] = {"name": d.aggregator, "then": "median" if d.aggregator == "nnm" else None}
+    protocol["verification"] = "sampled"  # the plain loop undoes no step, and replays no state
     protocol["gossip"] = {"order": "adapt_then_combine"}
     settings = {"seed": d.seed, "protocol": protocol, "learning": learning, "peers": {"count": d.n}}
     if d.attack:

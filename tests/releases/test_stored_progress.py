@@ -17,7 +17,7 @@ HEADS = {
 @pytest.mark.parametrize("level", [0, pytest.param(2, marks=pytest.mark.extended)])
 @pytest.mark.parametrize("name", HEADS)
 def test_its_chain_and_its_weights_follow_from_its_rules(name, level):
-    """The two earlier jobs with a grace have left out over a quarter of their gradients, and so are not derived."""
+    """The two earlier jobs with a grace have left out over a quarter of their gradients, so are not derived."""
     outcome = audit(Path(__file__).parent / "progress" / name, level, head=HEADS[name])
     assert not found(outcome)
     if level == 2:

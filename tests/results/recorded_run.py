@@ -14,7 +14,7 @@ from simdfl.simulation import RunResult, build
 TEXT = """
 name: small
 seed: 4
-protocol: {steps: 6, validators: 2}
+protocol: {steps: 6, verification: sampled}
 peers: {count: 10}
 topology: {name: random_regular, params: {degree: 4}}
 beacon: {group: ideal, epoch_outputs: 24}

@@ -8,7 +8,7 @@ from simdfl.results.text.run_sentences import rollback_sentence
 
 JOB = {
     "name": "undo",
-    "protocol": {"steps": 12, "validators": 4, "rollback_steps": 9},
+    "protocol": {"verification": "sampled", "steps": 12, "validators": 4, "rollback_steps": 9},
     "peers": {"count": 10},
     "contracts": {"assumed_byzantine": 2},
     "beacon": {"group": "ideal"},

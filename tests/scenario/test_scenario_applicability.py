@@ -40,7 +40,7 @@ def test_a_manifest_declares_no_key_that_its_protocol_ignores():
 
 def test_an_undeclared_key_is_left_out_at_any_depth():
     learning = {"nominal_parameters": 5, "privacy": {"data": "private", "leakage": {"step": 1}}}
-    scenario = Scenario(name="x", peers={"count": 8}, learning=learning)
+    scenario = Scenario(name="x", protocol={"verification": "sampled"}, peers={"count": 8}, learning=learning)
     declared = declare(scenario)
     assert declared["learning"]["privacy"] == {"data": "private", "dp": None}
     assert "nominal_parameters" not in declared["learning"]

@@ -49,7 +49,7 @@ def test_a_scenario_is_frozen():
 def test_defaults_are_those_of_the_design():
     scenario = Scenario(name="x")
     protocol, contracts = scenario.protocol, scenario.contracts
-    assert (scenario.seed, protocol.name, protocol.steps, protocol.validators) == (1, "verified", 100, 2)
+    assert (scenario.seed, protocol.name, protocol.steps, protocol.validators) == (1, "verified", 100, 0)
     assert protocol.clip_radius == 1.0
     assert (scenario.peers.count, scenario.beacon.scheme, scenario.chain.profile) == (
         16,

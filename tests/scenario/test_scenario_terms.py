@@ -11,7 +11,9 @@ from simdfl.scenario.contract_terms import threshold_percent
 
 def percent(*settings: str, peers: int = 10) -> int:
     """Return how many shares recover a secret among so many peers, %."""
-    return threshold_percent(loads("name: x\npeers: {count: 10}", "x", settings).scenario, peers)
+    return threshold_percent(
+        loads("name: x\nprotocol: {verification: sampled}\npeers: {count: 10}", "x", settings).scenario, peers
+    )
 
 
 def test_a_dealing_holds_many_secrets_only_where_that_is_safe_and_possible() -> None:

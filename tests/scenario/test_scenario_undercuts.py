@@ -40,7 +40,7 @@ def keys_in_the_way(scenario: Any, changes: dict[str, Any]) -> list[str]:
     ("scenario", "changes", "key"),
     [
         (DEMO, {"chain.profile": "ethereum_l1"}, "chain.block_time_s"),
-        (DEMO, {"peers.count": 24}, "contracts.assumed_byzantine"),
+        ("open_training", {"peers.count": 24}, "contracts.assumed_byzantine"),
         (DEMO, {"adversaries.count": 7}, "contracts.assumed_byzantine"),
         (DEMO, {"protocol.steps": 20}, "adversaries.0.start_step"),
         (DEMO, {"topology": "ring"}, "network.routing"),

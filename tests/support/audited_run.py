@@ -30,13 +30,14 @@ from simdfl.scenario import loads
 from simdfl.scenario.contract_terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
 from simdfl.support.watchdog import GIGABYTE
+from tests.support.small_runs import SAMPLING
 
 COMMIT_S = USUAL_S["commit_s"]
 """The usual deadline for commitments: a peer that is away for longer misses it."""
 
 TEXT = """
 name: audited
-protocol: {steps: 6, validators: 2}
+protocol: {steps: 6, verification: sampled, validators: 2}
 peers: {count: 8}
 topology: {name: complete}
 beacon: {group: ideal, epoch_outputs: 24}
@@ -181,7 +182,7 @@ def convicted_of(step: int, steps: int) -> tuple[Any, Any, int]:
     """Return a run with the usual settings in which one liar lies in one step, and is convicted."""
     for liar in range(16):  # until a validator is drawn for it
         lies = f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: {step}, stop_step: {step + 1}}}]"
-        world = build(loads("name: x", "x", (f"protocol.steps={steps}", lies), seed=1).scenario)
+        world = build(loads(SAMPLING, "x", (f"protocol.steps={steps}", lies), seed=1).scenario)
         result = world.run()
         if world.chain.history.banned:
             return world, result, liar

@@ -1,4 +1,7 @@
-"""Small verified runs for tests: ten peers, a linear model, the ideal group (same code path, no real proofs)."""
+"""Small verified runs for tests: ten peers, a linear model, the ideal group (same code path, no real proofs).
+
+They have only validators, so that a test switches on the one mechanism that it is about.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +21,18 @@ from simdfl.simulation import RunResult, World, build
 
 SMALL = """
 name: small
-protocol: {steps: 8, validators: 2, clip_radius: 1}
+protocol: {steps: 8, verification: sampled, validators: 2, clip_radius: 1}
 peers: {count: 10}
 topology: {name: random_regular, params: {degree: 4}}
 beacon: {group: ideal, epoch_outputs: 8}
 contracts: {deal_s: 26, assumed_byzantine: 3}
 learning: {model: {name: logistic}, evaluate_every: 4}
 """
+
+SAMPLING = "name: x\nprotocol: {verification: sampled}"
+"""A scenario that states nothing but that validators alone verify it."""
+
+ONE_VALIDATOR = ("protocol.verification=sampled", "protocol.validators=1")
 
 COMMIT_S = USUAL_S["commit_s"]
 """The usual deadline for commitments: a peer that is away for longer misses it."""
@@ -159,7 +167,7 @@ def rests_of_the_first(world: Any) -> list[str]:
 def usual_world(*more: str, seed: int = 1) -> Any:
     """Return a world with default settings, but for the cheap group and model."""
     cheap = ("beacon.group=ideal", "learning.model.name=logistic")
-    return build(loads("name: x", "x", (*cheap, *more), seed=seed).scenario)
+    return build(loads(SAMPLING, "x", (*cheap, *more), seed=seed).scenario)
 
 
 def default_channel(*more: str, seed: int = 1) -> Any:

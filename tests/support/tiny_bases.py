@@ -82,4 +82,10 @@ def fine_tuning(base: str, **changes: Any) -> dict[str, Any]:
         "evaluate_every": 2,
     }
     small = {"peers": {"count": 5}, "topology": {"name": "complete"}, "beacon": {"group": "ideal"}}
-    return {"name": "tiny", "protocol": {"steps": 4, "validators": 1}, "learning": learning, **small, **changes}
+    return {
+        "name": "tiny",
+        "protocol": {"verification": "sampled", "steps": 4, "validators": 1},
+        "learning": learning,
+        **small,
+        **changes,
+    }

@@ -1,10 +1,7 @@
-"""Choices of a shipped scenario that give way to a change, as the user has not asked for them.
+"""A shipped scenario's arithmetic gives way to a change, as the user has not asked for it.
 
 Its ``portable`` arithmetic becomes ``exact`` where it might refuse the changed run. This is decided from names
 alone, before anything is built: run, baselines, twin and stored scenario then agree on the arithmetic.
-
-If it relies on checkers alone, it gets validators when a change takes the checkers away. Otherwise nobody would
-verify anything, and canaries would test nobody.
 """
 
 from __future__ import annotations
@@ -12,15 +9,11 @@ from __future__ import annotations
 import filecmp
 import pathlib
 
-import yaml
-
 from simdfl.inputs.readers import READERS
 from simdfl.notices import Notice
-from simdfl.scenario.applicability import needs_evidence, protocol_traits
 from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.scenario.parsing.overrides import Change, apply
 from simdfl.scenario.schema import Scenario
-from simdfl.scenario.sections import Protocol
 
 ARITHMETIC = ("protocol", "arithmetic", "name")
 ALWAYS_PORTABLE = {
@@ -37,7 +30,6 @@ ALWAYS_PORTABLE = {
     "compression": "none float16 int8 stochastic top_k plain_top_k",
 }
 """By part of ``learning``, the names that ``portable`` never refuses."""
-VALIDATORS = ("protocol", "validators")
 
 
 def origin_file(tree: Tree, key: tuple[str, ...]) -> pathlib.Path:
@@ -71,36 +63,3 @@ def fall_back(tree: Tree, scenario: Scenario) -> Notice | None:
 def _use_exact(tree: Tree, reason: str) -> Notice:
     apply(tree, [Change(ARITHMETIC, "exact", tree.origin(ARITHMETIC))])
     return Notice(f"{dotted(ARITHMETIC)} is exact, as {reason}.", "not_portable", dotted(ARITHMETIC))
-
-
-def lacks_validators(tree: Tree, scenario: Scenario, shipped: pathlib.Path) -> bool:
-    """Return whether a scenario has inherited its lack of validators, and can no longer do without them."""
-    protocol = scenario.protocol
-    if protocol.validators or not is_inherited(tree, shipped, VALIDATORS):
-        return False
-    if not yaml.safe_load(origin_file(tree, VALIDATORS).read_text("utf-8"))["protocol"].get("checks"):
-        return False  # it is meant to verify nothing
-    traits = protocol_traits(scenario)  # only now, as it imports a protocol of the user's own
-    has_checkers = traits.uses("protocol.checks") and protocol.checks and not needs_evidence(scenario)
-    return not has_checkers or protocol.canary_permille > 0
-
-
-def uses_validators(scenario: Scenario) -> bool:
-    """Return whether a scenario's protocol has any use for validators."""
-    return protocol_traits(scenario).uses(dotted(VALIDATORS))
-
-
-def with_validators_in(scenario: Scenario, baseline: str) -> Scenario:
-    """Return a scenario that states a baseline's added validators, so that a copy of it has them too."""
-    block = {**scenario.baselines[baseline], dotted(VALIDATORS): Protocol().validators}
-    return scenario.model_copy(update={"baselines": {**scenario.baselines, baseline: block}})
-
-
-def add_validators(tree: Tree, scenario: Scenario) -> list[Notice]:
-    """Set the default number in the tree, and return the notice if the protocol has any use for them."""
-    count = Protocol().validators
-    apply(tree, [Change(VALIDATORS, count, tree.origin(VALIDATORS))])
-    if not uses_validators(scenario):
-        return []
-    sentence = f"{dotted(VALIDATORS)} is {count}, as checkers cannot replace them here; for none, set it to 0."
-    return [Notice(sentence, "validators_added", dotted(VALIDATORS))]

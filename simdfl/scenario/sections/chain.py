@@ -6,7 +6,15 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, has_grace, protocol_traits
+from simdfl.scenario.applicability import (
+    DERIVED,
+    LIVE,
+    MUST_APPLY,
+    UNDECLARED,
+    NoEffect,
+    has_grace,
+    protocol_traits,
+)
 from simdfl.scenario.fields import (
     PARAMS,
     BlockGas,
@@ -21,6 +29,8 @@ from simdfl.scenario.fields import (
     Section,
     Wei,
     Whole,
+    derivable,
+    unstated,
 )
 
 CHOSEN = "whole seconds; null: as long as this job needs"
@@ -129,24 +139,27 @@ class Contracts(Section):
     contribution: Contribution | None = Field(
         default=None, description="Rewards for contributions; null: steps alone are rewarded."
     )
-    absence: Annotated[Literal["penalise", "pause"], LIVE] = Field(
+    absence: Annotated[Literal["penalise", "pause"], LIVE, DERIVED, MUST_APPLY] = Field(
         default="penalise",
+        json_schema_extra=derivable,
         description=(
             "What outages and churn cost. penalise: phases end on time, and absent peers are fined or ejected. "
-            "pause: the job waits for a quorum, and absent peers lose only rewards."
+            "pause: the job waits for a quorum, and absent peers lose only rewards. auto: pause, if the chain "
+            "and the beacon allow it."
         ),
     )
     pause_s: Annotated[Count, LIVE, _UNLESS_PAUSING] = Field(
         default=14_400,
         description="Longest wait for a quorum after a missed deadline, seconds; then the job ends.",
     )
-    grace_percent: Annotated[int, LIVE, _UNLESS_PAUSING] = Field(
+    grace_percent: Annotated[int, LIVE, DERIVED, MUST_APPLY] = Field(
         default=0,
+        json_schema_extra=derivable,
         ge=0,
         le=1000,
         description=(
-            "Once all but b peers have acted in a phase, how long the others get, % of the time so far; 25 keeps "
-            "late peers from stalling the job. 0: until the deadline."
+            "Once all but b peers have acted in a phase, how long the others get, % of the time so far; that "
+            "keeps late peers from stalling the job. 0: until the deadline. auto: 25 in a job that pauses."
         ),
     )
     least_grace_s: Annotated[Count | None, LIVE, _WITHOUT_GRACE] = Field(
@@ -189,6 +202,8 @@ class Contracts(Section):
         default="refuse",
         description="What becomes of a deadline that honest peers cannot meet; lengthen gives a notice.",
     )
+
+    _derived = unstated(absence="auto", grace_percent="auto")
 
 
 class SourceConfig(Section):

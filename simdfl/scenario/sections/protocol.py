@@ -7,12 +7,11 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from simdfl.scenario.applicability import (
+    DERIVED,
     LIVE,
     MUST_APPLY,
     UNDECLARED,
     NoEffect,
-    can_convict,
-    needs_evidence,
     protocol_traits,
     replay_steps,
 )
@@ -28,6 +27,8 @@ from simdfl.scenario.fields import (
     Whole,
     WholeOrAll,
     WholeOrAuto,
+    derivable,
+    unstated,
 )
 
 
@@ -127,18 +128,8 @@ _UNLESS_ALL_FOLLOW = NoEffect(
 )
 
 
-_WITH_EVIDENCE = NoEffect(
-    "with private data or tolerant arithmetic, as a checker cannot demand evidence",
-    lambda s: s.learning.privacy.data == "private" or s.protocol.arithmetic.name == "tolerant",
-)
-_WITHOUT_REPLAYS = NoEffect(
-    "with error feedback, unless protocol.replay_steps lets checkers replay the residual", needs_evidence
-)
 _WITHOUT_STATE = NoEffect(
     "without error feedback or a local optimiser that keeps moments", lambda s: not replay_steps(s)
-)
-_WITHOUT_CONVICTIONS = NoEffect(
-    "while nobody is convicted, for lack of protocol.validators and protocol.checks", lambda s: not can_convict(s)
 )
 
 
@@ -150,18 +141,31 @@ class Protocol(Section):
     )
     params: Params = Field(default_factory=dict, description="Parameters of the protocol, by name.")
     steps: Annotated[Count, LIVE] = Field(default=100, description="Training steps.")
-    validators: Annotated[Whole, LIVE] = Field(
-        default=2, description="Validators sampled per step (m); each recomputes one gradient."
+    verification: Annotated[Literal["auto", "sampled"], LIVE, UNDECLARED] = Field(
+        default="auto",
+        exclude=True,  # all its effect is in the keys that are derived from it
+        description="What verified derives for the keys that you leave out. auto: the safest set that the job "
+        "allows. sampled: two validators, and no checkers, replays, rollbacks, pause or grace.",
     )
-    checks: Annotated[WholeOrAll, LIVE, _WITH_EVIDENCE, _WITHOUT_REPLAYS] = Field(
+    validators: Annotated[Whole, LIVE, DERIVED] = Field(
+        default=2,
+        json_schema_extra=derivable,
+        description="Validators sampled per step (m); each recomputes one gradient. auto: 2, or 1 among four "
+        "peers; but 0 in a verified job that has checkers and no canaries.",
+    )
+    checks: Annotated[WholeOrAll, LIVE, DERIVED, MUST_APPLY] = Field(
         default=0,
+        json_schema_extra=derivable,
         description="Checkers for each gradient (k): peers that recompute it beside their own work, and "
-        "challenge it if it is invalid. all: as many as make one of them honest.",
+        "challenge it if it is invalid. all: as many as make one of them honest. auto: all, if public data "
+        "suffice to recompute a gradient.",
     )
-    replay_steps: Annotated[Whole, _WITHOUT_STATE] = Field(
+    replay_steps: Annotated[Whole, DERIVED, MUST_APPLY, _WITHOUT_STATE] = Field(
         default=0,
+        json_schema_extra=derivable,
         description="Steps after which every peer's error-feedback residual and local moments restart, so that "
-        "checkers can replay them; it needs checks: all and no validators. 0: nothing is replayed.",
+        "checkers can replay them; it needs checks: all and no validators. 0: nothing is replayed. auto: 8, if "
+        "there is such a state and it can be replayed.",
     )
     clip_radius: Annotated[Radius, LIVE] = Field(
         default=1.0,
@@ -173,16 +177,18 @@ class Protocol(Section):
         description="How verified exchanges updates: each to every peer (whole), or as an all-reduce whose sum "
         "is checked with sketches, and which falls back to whole updates if the check fails (partitioned).",
     )
-    rollback_steps: Annotated[WholeOrAuto, LIVE, _WITHOUT_CONVICTIONS] = Field(
+    rollback_steps: Annotated[WholeOrAuto, LIVE, DERIVED, MUST_APPLY] = Field(
         default=0,
+        json_schema_extra=derivable,
         description="K: a conviction restores the last weights that have survived K steps without one. auto: the "
         "least K that a steady attacker survives with a probability under 1 %; 0: nothing is rolled back. With "
-        "protocol.checks, any other value than 0 undoes exactly the steps from an invalid gradient on.",
+        "protocol.checks, any other value than 0 undoes exactly the steps from an invalid gradient on. null: "
+        "auto, if anybody can be convicted.",
     )
     max_deviation: Annotated[Positive, UNDECLARED, MUST_APPLY] = Field(
         default=10.0, description="Distance from the aggregate, in gradient units, above which a peer complains."
     )
-    participation: Annotated[float, UNDECLARED] = Field(
+    participation: Annotated[float, UNDECLARED, MUST_APPLY] = Field(
         default=1.0,
         gt=0,
         le=1,
@@ -210,3 +216,5 @@ class Protocol(Section):
     arithmetic: Arithmetic = Field(
         default_factory=lambda: Arithmetic(), description="When a recomputed gradient matches the committed one."
     )
+
+    _derived = unstated(validators="auto", checks="auto", replay_steps="auto", rollback_steps=None)

@@ -8,8 +8,8 @@ from statistics import fmean
 from contracts_model.ledger import OBJECTION
 from simdfl.notices import Notice
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
-from simdfl.scenario.applicability import has_grace
-from simdfl.scenario.contract_terms import obstacle_to_partitions, obstacle_to_pausing
+from simdfl.scenario.applicability import has_grace, obstacle_to_pausing
+from simdfl.scenario.contract_terms import obstacle_to_partitions
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.setups.verified.deadlines import durations
 from simdfl.simulation.world import World

@@ -9,7 +9,7 @@ from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.terms import ENDED
 from simdfl.kernel import Actor
 from simdfl.notices import Notice
-from simdfl.scenario.contract_terms import obstacle_to_pausing
+from simdfl.scenario.applicability import obstacle_to_pausing
 from simdfl.simulation.analysis.progress import left_out_notices, skipped_steps
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World

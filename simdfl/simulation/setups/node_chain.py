@@ -21,7 +21,8 @@ from simdfl.errors import UserError
 from simdfl.notices import Notice, notify
 from simdfl.protocols.node.beacon import NodeBeacon
 from simdfl.protocols.node.job import NodeJob
-from simdfl.scenario.contract_terms import HALF_PERCENT, deadlines, threshold_percent
+from simdfl.scenario.applicability import HALF_PERCENT
+from simdfl.scenario.contract_terms import deadlines, threshold_percent
 from simdfl.scenario.sections import Chain
 from simdfl.simulation.assembly.chains import given_profile
 from simdfl.simulation.world import Chains, World

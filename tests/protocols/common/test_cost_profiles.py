@@ -14,7 +14,7 @@ from simdfl.simulation import RunResult, build
 
 TEXT = """
 name: sizes
-protocol: {steps: 3, validators: 1}
+protocol: {verification: sampled, steps: 3, validators: 1}
 peers: {count: 6}
 topology: {name: complete}
 beacon: {group: ideal}
@@ -23,7 +23,7 @@ learning: {batch_size: 16, evaluate_every: 100}
 """
 RESNET18 = """
 name: resnet18
-protocol: {steps: 8, validators: 2}
+protocol: {verification: sampled, steps: 8, validators: 2}
 beacon: {group: ideal}
 network: {uplink_mbps: 100, downlink_mbps: 100}
 learning: {model: {name: logistic}, evaluate_every: 100, nominal_parameters: 11_200_000, nominal_flops: 3.3e9}

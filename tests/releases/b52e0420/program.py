@@ -35,7 +35,8 @@ def narrow(input_shape, n_classes):
 
 
 if __name__ == "__main__":
-    run = simdfl.simulate("quick", {"adversaries": [{"name": Silent, "count": 1}]}, seed=1, baselines=False)
+    attack = {"adversaries": [{"name": Silent, "count": 1}], "protocol.verification": "sampled"}
+    run = simdfl.simulate("quick", attack, seed=1, baselines=False)
     assert len(run.removals) > 0
     assert offered("figure-of-run") <= set(run.figures)
     assert simdfl.load(run.save("new")).digest == run.digest

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.slow, needs_chromium]
 
 BACKDOOR = """
 name: a_backdoor_that_strikes_once_under_a_long_name
-protocol: {steps: 14, validators: 1, clip_radius: 1.3, checks: all, rollback_steps: auto}
+protocol: {verification: sampled, steps: 14, validators: 1, clip_radius: 1.3, checks: all, rollback_steps: auto}
 peers: {count: 8}
 beacon: {group: ideal}
 learning: {evaluate_every: 1, model: {params: {hidden: [32]}}}

@@ -136,7 +136,7 @@ IMPOSSIBLE = [
         "it starts in step 4 and must stop later, got 4",
     ),
     (
-        "name: x\npeers: {count: 4}\n",
+        "name: x\npeers: {count: 4}\nprotocol: {name: btard}\n",
         "x.yaml:2 peers.count: 2 validators and as many targets need more than 4 peers",
     ),
     (
@@ -144,8 +144,8 @@ IMPOSSIBLE = [
         "x.yaml:3 protocol.validators: 8 validators and as many targets need",
     ),
     (
-        "name: x\ncontracts:\n  assumed_byzantine: 7\n",
-        "x.yaml:3 contracts.assumed_byzantine: 7 Byzantine peers could be half of the contributors",
+        "name: x\ncontracts:\n  assumed_byzantine: 8\n",
+        "x.yaml:3 contracts.assumed_byzantine: 8 Byzantine peers could be half of the contributors",
     ),
     (
         "name: x\ntopology:\n  params:\n    degree: 16\n",

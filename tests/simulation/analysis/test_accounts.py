@@ -22,7 +22,7 @@ from simdfl.units import ETHER, format_wei
 
 TEXT = """
 name: books
-protocol: {steps: 6, validators: 2, anchoring: {policy: POLICY}}
+protocol: {verification: sampled, steps: 6, validators: 2, anchoring: {policy: POLICY}}
 peers: {count: 10}
 beacon: {group: ideal, epoch_outputs: 70}
 contracts: {deal_s: 60}

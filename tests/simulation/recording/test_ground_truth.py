@@ -130,7 +130,11 @@ def test_other_protocols_have_no_count_and_lose_no_steps(protocol):
 
 
 def test_the_summary_opens_with_the_count_unless_it_is_zero():
-    job = {"protocol": {"steps": 4, "validators": 0}, "beacon": {"group": "ideal"}, "peers": {"count": 7}}
+    job = {
+        "protocol": {"verification": "sampled", "steps": 4, "validators": 0},
+        "beacon": {"group": "ideal"},
+        "peers": {"count": 7},
+    }
     attackers = [{"name": "sign_flip", "count": 1, "start_step": 1}]
     attacked, calm = (
         simdfl.simulate(job | {"name": "count", "adversaries": who}, baselines=False)._tables

@@ -21,7 +21,17 @@ from simdfl.protocols.verified.beacon.preparation import Preparation
 from simdfl.scenario import load
 from simdfl.simulation import World, build
 from tests.support.interference import stay_offline_at
-from tests.support.small_runs import build_small, dealers, events, playing, removed, rested, run_small, seated_at
+from tests.support.small_runs import (
+    ONE_VALIDATOR,
+    build_small,
+    dealers,
+    events,
+    playing,
+    removed,
+    rested,
+    run_small,
+    seated_at,
+)
 
 OUTAGE = ("contracts.assumed_byzantine=2", "protocol.steps=30", "beacon.epoch_outputs=16", "contracts.deal_s=60")
 DEAR = 3000
@@ -171,7 +181,7 @@ def test_transcripts_given_to_one_honest_peer_spread_in_time_for_reconstruction(
     """Peers must fetch them in different orders, so that they can also serve each other."""
     many = ("peers.count=30", "beacon.scheme=pvss_scrape", "protocol.steps=16", "learning.evaluate_every=16")
     overrides = [*many, playing(Last, 9)]
-    world = build(load("home_dsl", overrides).scenario)
+    world = build(load("home_dsl", [*ONE_VALIDATOR, *overrides]).scenario)
     assert world.run().completed
     assert len(events(world, "Recovered")) == 9
 

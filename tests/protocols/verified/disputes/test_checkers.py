@@ -12,6 +12,7 @@ from adversaries.gradient import SignFlip
 from contracts_model.draw import draw_checkers
 from contracts_model.incentives import finding_probability
 from simdfl.aggregation.checked_sum import Header
+from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.verified.disputes import checker
 from tests.support.audited_run import audit_with_head
@@ -202,10 +203,9 @@ def test_a_canary_whose_seed_is_not_on_chain_does_not_frame_its_checkers():
         DEVICES_DIFFER,
     ],
 )
-def test_a_job_that_needs_evidence_has_no_checkers_and_says_so(evidence):
-    world = build_small(*CHECKED, evidence)
-    assert (world.job.terms.checks, world.job.terms.rollback_steps) == (0, 0)
-    assert {"protocol.checks", "protocol.rollback_steps"} <= {notice.key for notice in world.notices}
+def test_a_job_that_needs_evidence_refuses_checkers(evidence):
+    with pytest.raises(UserError, match=r"protocol\.checks: checkers"):
+        build_small(*CHECKED, evidence)
 
 
 # ---- membership

@@ -39,7 +39,10 @@ SIGMAS = 5.0
 
 UNCHECKED = {"contribution"}
 """Scenarios without validators, in which no deposit deters anybody: they are about just that."""
-CHECKERS_ALONE = {"open_training", "open_training_quantised", "open_rounds"}
+CHECKERS_ALONE = {
+    *("open_training", "open_training_quantised", "open_rounds", "byzantine_30pct", "quick", "language_model"),
+    *("data_centre", "five_continents", "flaky_mobile", "home_dsl", "partition_and_heal", "resnet18_cifar10"),
+}
 """Scenarios without validators, in which checkers recompute every gradient."""
 
 
@@ -186,7 +189,7 @@ def test_the_incentives_command_prints_a_row_per_scenario_and_refuses_bad_argume
 ) -> None:
     quick = next(str(path) for path in SHIPPED if path.stem == "quick")
     assert main(["incentives", quick, "--compute-wei", "0"]) == 0
-    assert "| quick | 6 | 1 | 1 | 20.00% | 32 ETH | 0.005333 ETH |" in capsys.readouterr().out
+    assert "| quick | 6 | 1 | 0 | 100.00% | 32 ETH |" in capsys.readouterr().out
     assert main(["incentives", quick, "--compute-wei", "-1"]) == 2
     assert "--compute-wei: got -1; allowed is 0 or more" in capsys.readouterr().err
     assert main(["incentives", "gossip_learning"]) == 2

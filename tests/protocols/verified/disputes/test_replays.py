@@ -343,8 +343,11 @@ def test_a_straggler_and_a_slow_link_cost_at_most_a_fifth_more_than_without_stat
     ],
 )
 def test_what_replays_cannot_protect_is_refused_with_the_cure(change, cure):
+    others = ["protocol.rollback_steps=0", "contracts.assumed_byzantine=3"]
+    if change.startswith(("learning.privacy", "protocol.arithmetic")):
+        others.append("protocol.checks=0")  # these would be refused first
     with pytest.raises(UserError, match=r"protocol\.replay_steps") as caught:
-        build_small(*REPLAYS, TOP_K, "contracts.assumed_byzantine=3", change)
+        build_small(*REPLAYS, TOP_K, *others, change)
     assert caught.value.cure == cure
 
 
@@ -355,7 +358,6 @@ def test_what_replays_cannot_protect_is_refused_with_the_cure(change, cure):
         (("learning.local_steps={count: 2, optimiser: {name: sgd}}",), "protocol.replay_steps"),
         ((TOP_K, "protocol.name=all_reduce"), "protocol.replay_steps"),
         ((ROUNDS, "learning.local_steps.moments=rescaled"), "learning.local_steps.moments"),
-        ((TOP_K, "protocol.replay_steps=0", "protocol.validators=1"), "protocol.checks"),
     ],
 )
 def test_a_key_without_effect_is_named(changes, key):

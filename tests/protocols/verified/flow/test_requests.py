@@ -419,7 +419,7 @@ def test_a_former_validator_cannot_claim_five_sixths_of_an_uplink() -> None:
     """
     lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
     job = ("contracts.assumed_byzantine=null", "protocol.steps=16", playing(Drainer, 2))
-    world = build(load("tolerant_devices", [*lines, *job]).scenario)
+    world = build(load("tolerant_devices", ["protocol.verification=sampled", *lines, *job]).scenario)
     world.run()
     assert not rested(world) & world.honest
 

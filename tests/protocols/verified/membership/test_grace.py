@@ -209,10 +209,9 @@ def test_a_setting_that_undoes_the_grace_is_named(key, value):
     assert notice(job(GRACE), "weak_grace") is None
 
 
-def test_without_the_policy_pause_the_grace_has_no_effect():
-    result = job(GRACE, "contracts.absence=penalise", "protocol.steps=2")
-    assert result.terms.grace_percent == 0
-    assert "contracts.grace_percent" in {as_notice(each).key for each in result.summary["notices"]}
+def test_without_the_policy_pause_the_grace_is_refused():
+    with pytest.raises(UserError, match=r"contracts\.grace_percent"):
+        job(GRACE, "contracts.absence=penalise", "protocol.steps=2")
 
 
 @pytest.mark.parametrize(
@@ -220,6 +219,7 @@ def test_without_the_policy_pause_the_grace_has_no_effect():
 )
 def test_the_longest_delay_is_waited_out_and_not_punished(protocol):
     changes = {"protocol.name": protocol, "protocol.steps": 3, "peers.count": 6, "protocol.validators": 0}
+    changes["protocol.verification"] = "sampled"  # a grace would not wait
     delayer = [{"name": "delayer", "count": 1, "params": {"delay_s": "max"}}]
     run = simdfl.simulate("quick", changes | {"adversaries": delayer}, baselines=False)
     assert 50 < run.figures["step_s"] < 130

@@ -84,7 +84,7 @@ def test_a_partitioned_exchange_needs_less_time_for_slow_links():
 
 
 def test_private_data_are_own_data():
-    private = ("learning.privacy.data=private", "protocol={steps: 6, validators: 1}", "peers.count=8")
+    private = ("learning.privacy.data=private", "protocol={steps: 6, validators: 1, checks: 0}", "peers.count=8")
     assert times_s(*private, SLOW["devices"])[1] == pytest.approx(times_s(*private)[1] + 1.25 * 30, abs=1)
 
 

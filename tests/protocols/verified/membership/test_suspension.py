@@ -20,7 +20,18 @@ from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.scenario import load, loads
 from simdfl.simulation import RunResult, World, build
 from tests.support.attackers import Mute, ask, refuse_requests
-from tests.support.small_runs import COMMIT_S, build_small, events, liars_of, playing, removed, rested, seated_at
+from tests.support.small_runs import (
+    COMMIT_S,
+    ONE_VALIDATOR,
+    SAMPLING,
+    build_small,
+    events,
+    liars_of,
+    playing,
+    removed,
+    rested,
+    seated_at,
+)
 
 
 class Staller(Byzantine):
@@ -64,8 +75,12 @@ def test_attackers_within_the_default_bound_force_no_skipped_update_in_a_job_wit
     assert sum(map(bool, counted.values())) >= least * len(counted)
 
 
-SAMPLING_ALONE = ("protocol.checks=0", "protocol.rollback_steps=0")
-SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
+SAMPLING_ALONE = (
+    "protocol={verification: sampled, clip_radius: 1.3}",
+    "beacon.epoch_outputs=32",
+    "contracts.assumed_byzantine=6",
+)
+SLOW_LINES = (*ONE_VALIDATOR, "peers.count=20", "learning.nominal_parameters=10000")
 
 
 @pytest.mark.slow
@@ -396,7 +411,7 @@ class Shifts(Byzantine):
 def test_an_attacker_on_probation_cannot_force_skipped_updates() -> None:
     """An extra validator for it would leave too few contributors while its colluders withhold their gradients."""
     job = ("peers.count=21", "contracts.probation_steps=1", "protocol.steps=30", playing(Shifts, 6))
-    world = build(loads("name: x", "x", (*job, "beacon.group=ideal", "learning.model.name=logistic")).scenario)
+    world = build(loads(SAMPLING, "x", (*job, "beacon.group=ideal", "learning.model.name=logistic")).scenario)
     world.run()
     assert world.job.terms.byzantine == 6
     assert events(world, "Probed")
@@ -426,7 +441,7 @@ def test_a_suspended_peer_catches_up_although_sixteen_attackers_serve_it_nothing
     """Replaying eight steps with a timeout for each silent peer must not get it ejected."""
     job = ("beacon.group=ideal", "chain.profile=arbitrum", "learning.compression.name=top_k", "protocol.steps=45")
     sizes = ("peers.count=40", "contracts.assumed_byzantine=16", playing(Starver, 16), "contracts.commit_s=68")
-    world = build(loads("name: x", "x", (*job, *sizes)).scenario)
+    world = build(loads(SAMPLING, "x", (*job, *sizes)).scenario)
     result = world.run()
     assert rested(world) & world.honest
     assert not removed(result, "unseated", byzantine=False)

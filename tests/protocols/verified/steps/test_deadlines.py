@@ -26,11 +26,21 @@ from simdfl.simulation import RunResult, World, build
 from simdfl.simulation.assembly.deadlines import sending_s
 from simdfl.simulation.setups.verified.chains import SHARE_BYTES, recovery_bytes
 from simdfl.simulation.setups.verified.deadlines import dealt_bytes, needs_of, spreading_s
-from tests.support.small_runs import enough, events, playing, removed, rested, start, usual_world
+from tests.support.small_runs import (
+    ONE_VALIDATOR,
+    SAMPLING,
+    enough,
+    events,
+    playing,
+    removed,
+    rested,
+    start,
+    usual_world,
+)
 
 TEXT = """
 name: patient
-protocol: {steps: 4, validators: 2}
+protocol: {verification: sampled, steps: 4, validators: 2}
 peers: {count: 8}
 topology: {name: complete}
 beacon: {group: ideal}
@@ -299,9 +309,9 @@ def test_the_last_contributions_are_paid_if_the_first_peers_in_the_back_off_orde
 def test_the_shortest_allowed_reveal_deadline_covers_the_gradient_exchange_on_a_fast_chain() -> None:
     job = ("beacon.group=ideal", "protocol.steps=20", "chain.profile=arbitrum")
     with pytest.raises(UserError, match="reveal_s") as refused:
-        build(loads("name: x", "x", (*job, "contracts.reveal_s=1")).scenario)
+        build(loads(SAMPLING, "x", (*job, "contracts.reveal_s=1")).scenario)
     least = enough(refused.value)["reveal_s"]
-    world = build(loads("name: x", "x", (*job, f"contracts.reveal_s={least}")).scenario)
+    world = build(loads(SAMPLING, "x", (*job, f"contracts.reveal_s={least}")).scenario)
     world.run()
     assert not rested(world)
 
@@ -325,7 +335,7 @@ def test_no_update_is_skipped_when_some_honest_links_are_much_slower_than_others
 def test_the_recovery_deadline_covers_all_byzantine_secrets_on_a_slow_sidechain() -> None:
     """The rate limit makes each recovery transaction take several seconds."""
     job = ("peers.count=48", "protocol.validators=2", "protocol.anchoring.policy=epoch")
-    world = build(load("home_dsl", [*job]).scenario)
+    world = build(load("home_dsl", [*ONE_VALIDATOR, *job]).scenario)
     assert world.chain is not None
     assert world.job is not None
     call_s = 8.0 * 10_000 / world.chain.profile.calls_bps
@@ -354,7 +364,7 @@ def test_the_voting_period_covers_hashing_a_huge_recomputed_gradient() -> None:
     """With 100 billion parameters, that takes one core four minutes."""
     job = ("peers.device=node_8xh100", "learning.nominal_parameters=100000000000", "protocol.validators=3")
     for seed in range(20):  # until the lie is drawn
-        world = build(load("data_centre", [*job, playing(Finisher)], seed=seed).scenario)
+        world = build(load("data_centre", [*ONE_VALIDATOR, *job, playing(Finisher)], seed=seed).scenario)
         result = world.run()
         if events(world, "Accused"):
             break
@@ -379,7 +389,7 @@ def test_the_voting_period_covers_hashing_a_huge_recomputed_gradient() -> None:
     ids=["clipping", "hashing"],
 )
 def test_default_deadlines_allow_for_the_time_of_clipping_and_hashing(job: tuple[str, ...]) -> None:
-    world = build(load("data_centre", job).scenario)
+    world = build(load("data_centre", [*ONE_VALIDATOR, *job]).scenario)
     world.run()
     assert not rested(world)
 
@@ -403,7 +413,7 @@ class EarlyKeeper(Byzantine):
 
 def test_a_withheld_secret_is_recovered_while_transcripts_congest_slow_links() -> None:
     narrow = ("peers.count=40", "network.uplink_mbps=0.06", "learning.model.name=logistic", "protocol.steps=31")
-    world = build(loads("name: x", "x", ("beacon.group=ideal", *narrow, playing(EarlyKeeper)), seed=1).scenario)
+    world = build(loads(SAMPLING, "x", ("beacon.group=ideal", *narrow, playing(EarlyKeeper)), seed=1).scenario)
     start(world)
     history = world.chain.history
     while history.open_step < 1 and not history.abort_reason:

@@ -140,10 +140,9 @@ def test_rollback_steps_within_the_dispute_window_of_eight_steps_is_refused():
         build_small("protocol.rollback_steps=8")
 
 
-def test_rollback_steps_has_no_effect_where_nobody_is_convicted():
-    world = build_small("protocol.rollback_steps=auto", "protocol.validators=0")
-    assert world.job.terms.rollback_steps == 0
-    assert "protocol.rollback_steps" in {notice.key for notice in world.notices}
+def test_rollback_steps_is_refused_where_nobody_is_convicted():
+    with pytest.raises(UserError, match=r"protocol\.rollback_steps: nobody is convicted"):
+        build_small("protocol.rollback_steps=auto", "protocol.validators=0")
 
 
 @pytest.mark.parametrize("protocol", ["verified", "btard"])

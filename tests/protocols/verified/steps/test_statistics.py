@@ -54,7 +54,7 @@ def mean_last_ban(validators: int, runs: int) -> tuple[float, float]:
     """Return the mean number of attacked steps until the last ban took effect, and its standard error."""
     text = f"""
 name: bans
-protocol: {{steps: 260, validators: {validators}}}
+protocol: {{verification: sampled, steps: 260, validators: {validators}}}
 peers: {{count: {N}}}
 adversaries: [{{name: label_flip, count: {B}}}]
 topology: {{name: random_regular, params: {{degree: 4}}}}

@@ -160,7 +160,7 @@ class Beacon(Contract):
         self, ctx: Context, output: int, dealer: int, digest: bytes, commitment: bytes, path: Bytes32s
     ) -> None:
         """Revert unless this is what the dealer posted for an output."""
-        require(output <= self.terms.steps and dealer < self.terms.n_peers, "no such dealing")
+        require(output <= self.terms.last_step and dealer < self.terms.n_peers, "no such dealing")
         require(ctx.open_path(*self._in_root(output, dealer, digest, commitment), path), "not in the posted root")
 
     def _in_root(

@@ -9,7 +9,8 @@ With a partitioned exchange, SUM follows the lock: peers add up the gradients, a
 checked. If a quorum endorses one, all gradients are included, and REVEAL has no exchange.
 
 Output t opens step t. The step after the last one is the closing step, for the last attestations and the final
-weights.
+weights. Peers can postpone it, to repeat lost steps. If it has opened by then, it becomes an *idle* step, which
+has a lock and an output but no gradients.
 """
 
 from __future__ import annotations
@@ -114,6 +115,9 @@ class StepLedger(Contract):
     locked_s = Variable()  # in a job with a grace: the time of the last lock; later while a grace is delayed
     delays_paid_s = Variable()  # in a job with a grace: the time from which the next delay is saved up
     patience_ms = Variable()  # in a job with a grace: how long COMMIT and REVEAL wait at least for a gradient
+    postponed_to = Variable()  # the closing step, once peers have postponed it
+    postponers = PeerSets()  # closing step -> who has voted for it
+    idle_round = Variable()  # the last round that opened as the closing step, and was not the last
     absence: Absence
     court: _Court
 
@@ -179,6 +183,17 @@ class StepLedger(Contract):
         then = self.seated[self._place(self.step())].mask() & ~self.registry.banned_peers()
         return then or self.registry.seated_peers()
 
+    def is_closing(self, clock: Clock) -> bool:
+        """Return whether the present step has opened as the closing step, and so has no gradients."""
+        return not self._comes_to(clock.round) or self._is_idle(clock)
+
+    def _comes_to(self, step: int) -> bool:
+        """Return whether a step is at most the closing one; only a step past the planned ones costs a read."""
+        return step <= self.terms.steps or (step <= self.terms.last_step and step <= self.postponed_to)
+
+    def _is_idle(self, clock: Clock) -> bool:
+        return self.terms.steps < clock.round <= self.terms.last_step and self.idle_round == clock.round
+
     def _place(self, step: int) -> int:
         """Return a step's index in the ring buffers, which cover the dispute window."""
         return step % (self.terms.window + 2)
@@ -222,8 +237,8 @@ class StepLedger(Contract):
         """
         peer = self._act(ctx, step, state)
         require(peer not in self.validators, "a validator does not contribute")
-        is_closing = step == self.terms.steps
-        require(root != bytes(32) or is_closing, "a root is needed in every step but the closing one")
+        is_allowed = root != bytes(32) or self.is_closing(self.clock)
+        require(is_allowed, "a root is needed in every step but the closing one")
         self.log(ctx, "Committed", step=step, peer=peer, root=root, state=state)
         self._end_commit_if_complete(ctx)
 
@@ -296,7 +311,7 @@ class StepLedger(Contract):
         """Commit to a gradient on probation: it is checked like any other, but not aggregated."""
         clock = self.clock
         require(clock.phase == Phase.COMMIT and step == clock.round - 1, "not in the commit phase of this step")
-        require(step < self.terms.steps and root != bytes(32), "an empty root, or the closing step")
+        require(not self.is_closing(clock) and root != bytes(32), "an empty root, or the closing step")
         peer = self.registry.count_probe(ctx)
         require(peer not in self.at_work, "at work until the next lock")
         require(peer not in self.probes, "already probed in this step")
@@ -337,6 +352,29 @@ class StepLedger(Contract):
         if deadline_s > clock.deadline_s:  # the grace has begun
             self.move_deadline(ctx, deadline_s)
 
+    @external
+    def postpone_closing(self, ctx: Context, closing: Uint) -> None:
+        """Vote for a later closing step, in which the job has all its updates. A late vote does nothing.
+
+        It takes more than b equal votes, so an honest peer has counted the undone and skipped steps.
+        """
+        clock, terms = self.clock, self.terms
+        require(closing <= terms.last_step, "beyond the limit of steps")
+        peer = self.registry.member(ctx)
+        if not clock.round or clock.phase in ENDED or self._comes_to(closing):
+            return
+        self.postponers[closing].add(peer)
+        if (self.postponers[closing].mask() & self.registry.seated_peers()).bit_count() <= self.registry.liars():
+            return
+        if is_idle := self.is_closing(clock):
+            self.idle_round = clock.round
+        next_epoch = (clock.round - 1) // terms.epoch_outputs + 1
+        was_dealt = self._comes_to(next_epoch * terms.epoch_outputs)
+        self.postponed_to = closing
+        self.log(ctx, "ClosingPostponed", step=clock.round - 1, closing=closing, is_idle=int(is_idle))
+        if not was_dealt and next_epoch * terms.epoch_outputs <= closing:
+            self.beacon.open_epoch(ctx, next_epoch)
+
     def _end_commit_if_complete(self, ctx: Context) -> None:
         if not self.awaited.mask():
             self._end_commit(ctx)
@@ -345,7 +383,7 @@ class StepLedger(Contract):
 
     def _end_commit(self, ctx: Context) -> None:
         clock = self.clock
-        if clock.round > self.terms.steps:
+        if not self._comes_to(clock.round):
             self._note_unchecked(ctx, clock, self.awaited.mask())
             self._enter(ctx, Phase.DONE, self.terms.vote_s)
         else:
@@ -388,7 +426,7 @@ class StepLedger(Contract):
         active = roster.at_work if is_first_lock else at_work & ~roster.banned  # nor does b count the banned
         acted = active & ~silent
         validators = self.validators.mask()
-        contributors = 0 if is_first_lock else acted & ~validators
+        contributors = 0 if is_first_lock or self._is_idle(clock) else acted & ~validators
         on_probation = self.probes.mask() & ~roster.banned
         committers = contributors | on_probation
         dealers = self.beacon.lock(ctx, output, acted, active, roster.liars)
@@ -521,7 +559,7 @@ class StepLedger(Contract):
             silent=0,
         )
         epoch, position = divmod(step, self.terms.epoch_outputs)
-        if position == 0 and (epoch + 1) * self.terms.epoch_outputs <= self.terms.steps:
+        if position == 0 and self._comes_to((epoch + 1) * self.terms.epoch_outputs):
             self.beacon.open_epoch(ctx, epoch + 1)
         self.treasury.refund(ctx, OPENING_GAS + len(draws) * DRAW_GAS)
 
@@ -538,6 +576,8 @@ class StepLedger(Contract):
         if counted.bit_count() <= 2 * clock.liars:
             counted = 0
         self.log(ctx, "Counted", step=clock.round - 1, counted=mask_bytes(counted))
+        if self._is_idle(clock):
+            return
         if suspended := self.absence.at_count(counted, unseen if can_tell else 0):
             self._rest(ctx, suspended, "its gradient did not arrive")
 

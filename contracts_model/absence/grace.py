@@ -33,7 +33,7 @@ class Grace(Pause):
         """
         super().after_act(ctx)
         ledger, clock = self._ledger, self._ledger.clock
-        if not 0 < clock.round <= self._terms.steps or self._awaited(clock) > clock.liars:
+        if not clock.round or ledger.is_closing(clock) or self._awaited(clock) > clock.liars:
             return
         deadline_s = self._grace_end_s(clock, ctx.timestamp_s)
         if deadline_s < clock.deadline_s:

@@ -49,7 +49,7 @@ class Patience(Grace):
         if super().prolongs(ctx):
             return True
         ledger, clock = self._ledger, self._ledger.clock
-        is_training = clock.phase == Phase.COMMIT and clock.round <= self._terms.steps
+        is_training = clock.phase == Phase.COMMIT and not ledger.is_closing(clock)
         if not is_training or not ledger.awaited.mask():
             return False
         earliest_end_s = self._earliest_end_s(clock)

@@ -34,7 +34,7 @@ class Pause:
 
     def suspension_end(self, usual: int) -> int:
         """Return a step after the last: nobody waits for a peer again until it says that it is back."""
-        return self._terms.steps + 1
+        return self._terms.last_step + 1
 
     def missed_deadline(self, ctx: Context, peers: int, step: int, reason: str) -> None:
         """Do nothing more."""
@@ -140,8 +140,7 @@ class Pause:
         acted, b = ledger.at_work.mask() & ~awaited & ~self._registry.banned_peers(), self._registry.liars()
         if acted.bit_count() < self._terms.fewest(b) or ledger.agreed != clock.round:
             return False
-        is_closing = clock.round > self._terms.steps
-        if settles or is_closing or (acted & ~ledger.validators.mask()).bit_count() > 2 * b:
+        if settles or ledger.is_closing(clock) or (acted & ~ledger.validators.mask()).bit_count() > 2 * b:
             return True
         # This step's roster was locked before the last REVEAL. If that has waited in vain, this one need not.
         before_s = ledger.paused_since_s[stage_of(Phase.REVEAL, clock.round - 1)]

@@ -115,7 +115,7 @@ def _read_headers(published: Published, facts: Facts) -> dict[int, Header]:
     counts = {step: len(facts.steps[step].counted or ()) for step in facts.trained if facts.steps[step].header}
     if not counts:
         return {}
-    most_bytes = published.terms.steps * Header.size_bytes(published.terms.n_peers)
+    most_bytes = published.terms.last_step * Header.size_bytes(published.terms.n_peers)
     file = BytesIO(read_bytes(published.folder, "headers.bin", most_bytes))
     headers = {}
     for step, count in counts.items():

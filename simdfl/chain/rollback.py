@@ -63,6 +63,7 @@ class Rollbacks:
         self._confirmed = {0}
         self._included: dict[int, int] = {}
         """By step, the bit mask of the contributors whose gradients are included."""
+        self._updates = {0: 0}
         self._disputes: dict[int, Dispute] = {}
         self._adjourned: dict[int, list[int]] = {}
         """By peer, its disputes that were adjourned."""
@@ -95,9 +96,17 @@ class Rollbacks:
         """Return the step whose state is the result of a job that has come to step `until`."""
         return until
 
+    def upheld(self, until: int) -> int:
+        """Return the step whose state would be that result if all challenges without a tally failed."""
+        return until
+
+    def updates(self, step: int) -> int:
+        """Return how many updates the state of a step holds; before the step opens, the most that it can."""
+        return self._updates.get(step, step)
+
     def is_result_provisional(self, until: int) -> bool:
-        """Return whether that result leaves out steps only because a challenge has no tally yet."""
-        return False
+        """Return whether the result leaves out steps only because a challenge has no tally yet."""
+        return self.result(until) < self.upheld(until)
 
     def spans(self, until: int) -> list[range]:
         """Return the ranges of steps that are not in that result, in order; one within another is left out."""
@@ -177,8 +186,14 @@ class Rollbacks:
             case "Attested" if fields["finding"] == Finding.GUILTY and fields["suspect"] in self._banned:
                 # No dispute opens against a banned peer, so it could escape by provoking another ban first.
                 self._convicts.add(fields["suspect"])
-            case "StepOpened" if self.settling_steps:
-                self._marks[fields["step"]] = self._open(fields["step"]) if fields["step"] else Marks()
+            case "StepOpened":
+                step = fields["step"]
+                if self.settling_steps:
+                    self._marks[step] = self._open(step) if step else Marks()
+                if step in self.targets:
+                    self._updates[step] = self.updates(self.targets[step])
+                elif step:
+                    self._updates[step] = self.updates(step - 1) + bool(self._included.get(step - 1))
 
     def _open(self, step: int) -> Marks:
         """Return the marks of a step that opens, and note whether it begins with a rollback."""
@@ -263,9 +278,9 @@ class ExactRollbacks(Rollbacks):
         """Return the step of the last state without a rejected or doubted gradient."""
         return self._before(self._rejected.union(self._doubted.values()), until)
 
-    def is_result_provisional(self, until: int) -> bool:
-        """Return whether a doubted gradient precedes all rejected ones."""
-        return self.result(until) < self._before(self._rejected, until)
+    def upheld(self, until: int) -> int:
+        """Return the step of the last state without a rejected gradient."""
+        return self._before(self._rejected, until)
 
     def _before(self, unwanted: set[int], until: int) -> int:
         """Return the last state before any of these steps that are unsettled when step `until` opens."""

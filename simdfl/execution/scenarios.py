@@ -263,7 +263,7 @@ def _progress(console: Console | None, scenarios: Mapping[str, Scenario]) -> Ite
         }
 
         def move(name: str, done: int, now_s: float, accuracy: float | None, removed: int) -> None:
-            bars.update(tasks[name], completed=done)
+            bars.update(tasks[name], completed=done, total=max(done, scenarios[name].protocol.steps))
             if accuracy is not None:
                 is_share = scenarios[name].learning.loss.name == "cross_entropy"  # else the data may make it R²
                 score = f"accuracy {100 * accuracy:.1f} %" if is_share else f"score {accuracy:.3g}"

@@ -13,6 +13,7 @@ job:
     name: verified
     params: {}
     steps: 100
+    spare_steps: 0
     validators: 2
     checks: 0
     replay_steps: 0

@@ -7,7 +7,7 @@ from typing import Any
 
 from simdfl.formats.defaults import complete_keys, complete_parameters, frozen
 from simdfl.formats.old_keys import move_partition
-from simdfl.formats.revisions import FIRST_COMMIT
+from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, SAFE_DEFAULTS
 from simdfl.scenario.manifest_settings import FORMAT, name_draws
 
 SPARSE = "simdfl.manifest.v2"
@@ -29,10 +29,13 @@ def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
     ValueError
         If its configuration has a form that no release has written.
     """
-    if manifest["format"] != SPARSE:
+    if manifest["format"] != SPARSE and manifest.get("version") not in (RESOLVED, SAFE_DEFAULTS):
         return manifest
     settings = deepcopy(manifest["configuration"])
     try:
+        if manifest["format"] != SPARSE:
+            settings["protocol"]["spare_steps"] = 0
+            return manifest | {"configuration": settings}
         draws = name_draws(manifest)
         move_partition(settings)
         complete_keys(settings, "job")

@@ -45,6 +45,9 @@ RESOLVED = "0.10.0.dev0"
 SAFE_DEFAULTS = "0.10.0.dev1"
 """The revision from which a verified job is safe by default, and its grace does not wear honest peers out."""
 
+SPARE_STEPS = "0.10.0.dev2"
+"""The revision from which a verified job can repeat undone and skipped steps."""
+
 REVISIONS = (
     FIRST,
     AS_LIBRARIES_DO,
@@ -58,6 +61,7 @@ REVISIONS = (
     AS_IN_SCRIPTS,
     RESOLVED,
     SAFE_DEFAULTS,
+    SPARE_STEPS,
 )
 """All that an audit can execute, oldest first. The last is :data:`simdfl.REVISION`."""
 

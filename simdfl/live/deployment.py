@@ -55,7 +55,7 @@ def constructor_arguments(terms: Terms, addresses: Mapping[str, bytes]) -> dict[
                 (
                     *(terms.run, terms.n_founders, mask_of(terms.latecomers), terms.byzantine, terms.window),
                     *(terms.probation_steps, int(terms.validators > 0)),
-                    *(terms.steps, terms.reward_wei, terms.pause_s > 0),
+                    *(terms.last_step, terms.reward_wei, terms.pause_s > 0),
                 ),
                 list(terms.members),
                 *(treasury, beacon, ledger, court, verifier),
@@ -65,19 +65,19 @@ def constructor_arguments(terms: Terms, addresses: Mapping[str, bytes]) -> dict[
             ["(bytes32" + ",uint256" * 8 + ")"] + ["address"] * 4,
             [
                 (
-                    *(terms.run, terms.n_peers, terms.steps, terms.epoch_outputs, terms.threshold_percent),
+                    *(terms.run, terms.n_peers, terms.last_step, terms.epoch_outputs, terms.threshold_percent),
                     *(terms.byzantine, terms.deal_s, curve.ORDER, terms.pause_s),
                 ),
                 *(treasury, registry, ledger, verifier),
             ],
         ),
         "ledger": (
-            ["(" + ",".join(["uint256"] * 7 + ["bool"] + ["uint256"] * 11) + ")"] + ["address"] * 4,
+            ["(" + ",".join(["uint256"] * 7 + ["bool"] + ["uint256"] * 12) + ")"] + ["address"] * 4,
             [
                 (
                     *(terms.n_peers, terms.n_founders, terms.steps, terms.validators, terms.window),
                     *(terms.epoch_outputs, terms.reward_wei, terms.shows, *seconds, terms.pause_s, terms.sum_s),
-                    *(terms.grace_percent, terms.least_grace_s, terms.work_s),
+                    *(terms.grace_percent, terms.least_grace_s, terms.work_s, terms.last_step),
                 ),
                 *(treasury, registry, beacon, court),
             ],

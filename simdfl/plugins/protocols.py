@@ -268,7 +268,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             | _STAKE_KEYS
             | BEACON_KEYS
             | {"protocol.exchange", "protocol.rollback_steps", "protocol.checks", "protocol.replay_steps"}
-            | {"protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
+            | {"protocol.spare_steps", "protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
             | {"protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
             | {
                 "membership",

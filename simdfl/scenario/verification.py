@@ -34,6 +34,7 @@ def derive(scenario: Any) -> None:
     _offer(scenario, "protocol", validators=min(VALIDATORS, (scenario.peers.count - 1) // 2))
     if scenario.protocol.verification == "sampled":
         return
+    _offer(scenario, "protocol", spare_steps=scenario.protocol.steps)
     _derive_checks(scenario)
     if can_convict(scenario):
         _offer(scenario, "protocol", rollback_steps="auto")

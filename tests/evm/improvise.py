@@ -34,6 +34,8 @@ SETTINGS: tuple[dict[str, Any], ...] = (
     {"n": 10, "validators": 0, "byzantine": 2, "steps": 6, "pause_s": 450, "exact_rollbacks": True},
     {"n": 9, "validators": 1, "byzantine": 2, "steps": 6, "window": 2, "pause_s": 450, **GRACE},
     {"n": 8, "validators": 0, "byzantine": 2, "steps": 6, "pause_s": 450, "sum_s": 70, **GRACE},
+    {"n": 7, "steps": 2, "spare_steps": 4},
+    {"n": 7, "validators": 0, "steps": 2, "spare_steps": 5, "pause_s": 450, **GRACE},
 )
 """Jobs of all kinds that have compiled twins."""
 
@@ -127,6 +129,8 @@ class Play:
             d.call(self.peer(), "ledger.defer_checks", abs(step + self.random.choice([-1, 0, 0, 0, 1])))
         if d.terms.grace_percent and self.random.random() < 0.2:
             d.call(self.peer(), "ledger.delay_grace", step, self.random.choice([0, 1, 3, 2**255]))
+        if d.terms.spare_steps and self.random.random() < 0.3:
+            d.call(self.peer(), "ledger.postpone_closing", step + self.random.choice([0, 1, 2, 2, 2**255]))
 
     def endorse(self) -> None:
         """Vote on a sum: mostly for the same header, and sometimes out of turn."""

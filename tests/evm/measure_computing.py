@@ -19,7 +19,7 @@ from contracts_model.registry import Standing
 from contracts_model.rewards import payout_digest
 from tests.evm.anchorage import AnchorDouble, AnchorPlay
 from tests.evm.double import Double, EelsEvm, Measured, h
-from tests.support import grace_plays
+from tests.support import grace_plays, repeat_plays
 
 
 def play_job() -> list[Measured]:
@@ -99,6 +99,13 @@ def play_delay() -> list[Measured]:
     return job.rows[-1:]
 
 
+def play_repeat() -> list[Measured]:
+    """Let peers postpone the closing step."""
+    job = Double(EelsEvm(), **repeat_plays.JOB).until_step(1)
+    repeat_plays.postpone(job, 5, 0, 1, 2)
+    return job.rows[-3:]
+
+
 def play_proofs() -> list[Measured]:
     """Prove all dealings of an epoch on chain."""
     return Double(EelsEvm(), n=6, proves_dealings=True).until_step(0).rows
@@ -128,7 +135,8 @@ def play_anchor() -> list[Measured]:
 def main() -> None:
     """Write the table."""
     above: dict[tuple[str, str], list[int]] = defaultdict(list)
-    plays = play_job, play_hidden, play_unchecked, play_rest, play_delay, play_proofs, play_sum, play_anchor
+    plays = [play_job, play_hidden, play_unchecked, play_rest, play_delay]
+    plays += [play_repeat, play_proofs, play_sum, play_anchor]
     for row in [row for play in plays for row in play()]:
         if row.outcome.succeeded:
             place = row.code, row.call.function

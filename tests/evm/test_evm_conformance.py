@@ -21,7 +21,7 @@ from tests.evm.double import STRANGER, Double, EelsEvm, Revm
 from tests.evm.eels import compile_vyper
 from tests.evm.improvise import SETTINGS, Play
 from tests.evm.twins import ANCHORED, NAMES, SOURCES
-from tests.support import grace_plays, tally_plays
+from tests.support import grace_plays, repeat_plays, tally_plays
 from tests.support.pause_plays import PLAYS
 
 CALLS = 250
@@ -62,6 +62,11 @@ def test_tallies_run_alike(scene) -> None:
 
 @pytest.mark.parametrize("scene", grace_plays.PLAYS)
 def test_graces_run_alike(scene) -> None:
+    scene(lambda **terms: Double(Revm(), **terms))
+
+
+@pytest.mark.parametrize("scene", repeat_plays.PLAYS)
+def test_repeats_run_alike(scene) -> None:
     scene(lambda **terms: Double(Revm(), **terms))
 
 

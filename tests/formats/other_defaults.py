@@ -23,6 +23,7 @@ from simdfl.scenario.applicability import _walk
 RELEASES = Path(__file__).parents[1] / "releases"
 KEYS = {
     "seed": 5,
+    "protocol.spare_steps": 50,
     "protocol.validators": 0,
     "protocol.checks": "all",
     "protocol.rollback_steps": "auto",
@@ -87,4 +88,4 @@ if __name__ == "__main__":
         {file.parent for name in ("manifest", "provenance") for file in RELEASES.rglob(f"{name}.json")}
     )
     found = {folder.relative_to(RELEASES).as_posix(): what_it_gives(folder) for folder in folders}
-    print(json.dumps({"absence": loads("name: x").scenario.contracts.absence, "runs": found}))
+    print(json.dumps({"seed": loads("name: x").scenario.seed, "runs": found}))

@@ -95,6 +95,7 @@ def test_runs_with_a_users_optimisers_are_audited_as_they_were_made(tmp_path, mo
     own, losses = {"name": layer_wise.lamb, "learning_rate": 0.05}, set()
     learning = {"model": "logistic", "optimiser": own, "local_steps": {"count": 2, "optimiser": own}}
     settings = {"peers": 7, "protocol.steps": 3, "beacon.group": "ideal", "learning": learning}
+    settings["protocol.verification"] = "sampled"  # the terms of today's other mechanisms depend on the revision
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
     build = import_module("simdfl.simulation.build")
     for revision, sees_tree in ((FIRST, False), (AS_LIBRARIES_DO, True)):

@@ -39,7 +39,7 @@ def manifest_of(folder):
 def test_after_many_defaults_have_changed_every_stored_run_keeps_its_verdict_and_its_export():
     command = [sys.executable, "-m", "tests.formats.other_defaults"]
     usual, changed = (json.loads(subprocess.check_output(command + more, cwd=ROOT)) for more in ([], ["changed"]))
-    assert changed["absence"] != usual["absence"]
+    assert changed["seed"] != usual["seed"]
     assert changed["runs"] == usual["runs"]
     assert {name: changed["runs"][name]["verdict"] for name in VERDICTS} == VERDICTS
     assert {name.partition("/")[0] for name, found in changed["runs"].items() if "export" not in found} == {
@@ -70,7 +70,7 @@ def test_an_upgrade_leaves_the_signed_manifest_as_it_is():
 
 @pytest.mark.parametrize("path", [("seed",), ("contracts", "absence"), ("learning", "optimiser", "schedule")])
 def test_a_manifest_of_today_that_lacks_a_key_is_refused(path):
-    configuration = section = manifest_of("resolved/run")["configuration"]
+    configuration = section = upgraded(manifest_of("resolved/run"))["configuration"]
     for name in path[:-1]:
         section = section[name]
     del section[path[-1]]

@@ -33,14 +33,15 @@ class Deserters:
     def _after(self, block: Block) -> None:
         world, clock = self._world, self._world.chain.job.ledger.clock
         if clock.phase == Phase.DONE and block.timestamp_s <= clock.deadline_s:
-            closers = world.chain.history.acted(world.job.terms.steps)
+            closers = world.chain.history.acted(clock.round - 1)
             self.peers |= closers & world.honest & set(world.network.transport.down)
 
     def excuse(self, step: int, contributor: int) -> bool:
         """Return whether a gradient's check was left to one of them, after the closing step."""
         history, terms = self._world.chain.history, self._world.job.terms
+        closing = history.closing_step(terms)
         before, after = (
-            assign_with_substitutes(history, terms, step, due_steps(step, terms.steps, terms.steps, is_over))
+            assign_with_substitutes(history, terms, step, due_steps(step, closing, closing, is_over))
             for is_over in (False, True)
         )
         return any(contributor in set(after[peer]) - set(before[peer]) for peer in self.peers)
@@ -76,6 +77,9 @@ def checked_world(player: Player, has_grace: bool = False, changes: Sequence[str
     included = {(step, peer) for step, peer in lied if peer in history.counted.get(step, ())}
     kept = {(step, peer) for step, peer in included if step in surviving}
     player.note(("cheated", bool(included), "undone", min(3, result.summary["undone_steps"])))
+    applied = sum(bool(history.counted[step]) for step in surviving)
+    if not result.summary["applied_updates"] == applied <= world.job.terms.steps:
+        raise Violation("C3", "the result has too many updates, or the figure miscounts them", str(applied))
     with tempfile.TemporaryDirectory() as folder:
         outcome = audit_with_head(Path(folder, "run"), result)
     if found(outcome):
@@ -86,6 +90,12 @@ def checked_world(player: Player, has_grace: bool = False, changes: Sequence[str
         raise Violation("C1", "the result has an invalid gradient", str(sorted(kept)))
     if (figure := result.summary["invalid_gradients_kept"]) != len(kept):
         raise Violation("C2", "the figure miscounts the invalid gradients", f"{figure} for {sorted(kept)}")
+
+
+def repeating_world(player: Player) -> None:
+    """Live through such a job with spare steps, whose end the player may try to move."""
+    spare = f"protocol.spare_steps={choose(player, 'spare steps', 12, 3)}"
+    checked_world(player, choose(player, "the job has a grace", True, False), [spare])
 
 
 def replaying_world(player: Player) -> None:

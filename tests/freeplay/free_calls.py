@@ -96,6 +96,7 @@ class FreeCalls:
         self.job, self.senders, self.player = job, senders, player
         idle = () if job.terms.exact_rollbacks else ("defer_checks",)  # elsewhere, nobody reads its event
         idle += () if job.terms.grace_percent else ("delay_grace",)
+        idle += () if job.terms.spare_steps else ("postpone_closing",)
         self.functions = [function for function in functions_of(job) if function.name not in idle]
         self.in_play = InPlay()
         for event in job.genesis_events:

@@ -8,7 +8,7 @@ from simdfl.scenario.contract_terms import make_terms
 from simdfl.simulation.setups.verified import manifest
 from tests.freeplay import plain_training
 from tests.freeplay.campaign import search
-from tests.freeplay.clean_model import checked_world, replaying_world
+from tests.freeplay.clean_model import checked_world, repeating_world, replaying_world
 from tests.freeplay.progress import unequal_replaying_world
 
 PLAYS = 25
@@ -34,6 +34,12 @@ def test_only_without_exact_rollbacks_does_a_play_leave_an_invalid_gradient(monk
 @pytest.mark.parametrize("part", range(1, 5))
 def test_a_campaign_leaves_clean_models(part):
     assert (finding := search(checked_world, range(part * PLAYS, (part + 1) * PLAYS))) is None, str(finding)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(3))
+def test_a_campaign_finds_nothing_against_repeats(part):
+    assert (finding := search(repeating_world, range(part * PLAYS, (part + 1) * PLAYS))) is None, str(finding)
 
 
 @pytest.mark.slow

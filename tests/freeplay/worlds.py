@@ -118,7 +118,7 @@ def live_through(world: World) -> RunResult | None:
     """Return the result of a world; None if the player has asked for something that its own client refuses."""
     assert world.job is not None
     terms = world.job.terms
-    world.env.process(end_at(world, LONGEST_S + terms.steps * terms.pause_s))
+    world.env.process(end_at(world, LONGEST_S + terms.last_step * terms.pause_s))
     try:
         return world.run()
     except Violation:

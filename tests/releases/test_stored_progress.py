@@ -11,6 +11,7 @@ HEADS = {
     "patience": "b05833f49724f0c243fba9cbe3b29d9841808d690ba7473c1f0f059cd2249bc0",
     "deferred_checks": "4a225018ba0ab79f6c988f63e11ae7bc7eb572211925c6adfe043f7402f82362",
     "delayed_grace": "41a32bd3612259026ec7c34e217417b75ae9bba6268aafb8a04e3672f9687184",
+    "repeats": "a5f3f2e9294c22da3f6e2517014f4705e0a578208725048c7caede21b59d9e9b",
 }
 
 
@@ -21,4 +22,4 @@ def test_its_chain_and_its_weights_follow_from_its_rules(name, level):
     outcome = audit(Path(__file__).parent / "progress" / name, level, head=HEADS[name])
     assert not found(outcome)
     if level == 2:
-        assert outcome.verdict == ("clean" if name in ("deferred_checks", "delayed_grace") else "not derived")
+        assert outcome.verdict == ("not derived" if "patience" in name else "clean")

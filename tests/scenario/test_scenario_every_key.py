@@ -34,7 +34,7 @@ from tests.support.tiers import TESTS
 ROTATING = 3
 """With ``--rotate``, the number of protocols in which every key is tried."""
 BASE = {
-    "protocol": {"steps": 3},
+    "protocol": {"steps": 3, "verification": "sampled"},
     "peers": {"count": 6},
     "topology": {"name": "ring"},
     "learning": {
@@ -150,6 +150,7 @@ def decay_groups(optimiser, beside):
 TRIALS = {
     "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
+    "protocol.verification": Trial("auto"),
     "protocol.clip_radius": Trial(100),
     "protocol.max_deviation": [Trial(20.0), Trial(1e-3)],
     "protocol.download": Trial("weights", {"learning.compression": "int8"}, all_but("scaffold", "fedbuff")),
@@ -362,7 +363,7 @@ def outcome(protocol, *batches):
 @pytest.fixture(autouse=True)
 def _one_name_for_all_jobs(monkeypatch, tmp_path):
     """A verified job's draws follow from its declared settings, so that any key would seem to have an effect."""
-    monkeypatch.setattr(manifest, "declare", lambda scenario: {})
+    monkeypatch.setattr(manifest, "deviations", lambda scenario: {})
     monkeypatch.chdir(tmp_path)
     np.save("weights.npy", np.full(50, 0.01, np.float32))
 

@@ -267,7 +267,8 @@ class Stage:
         return h("state", step)
 
     def root(self, step: int, peer: int) -> bytes:
-        return h("root", step, peer) if step < self.terms.steps else bytes(32)
+        closing = self.job.ledger.postponed_to or self.terms.steps
+        return h("root", step, peer) if step < closing else bytes(32)
 
     def commit(self, *peers: int) -> None:
         """Let peers commit or attest, as the draw has it."""

@@ -92,7 +92,7 @@ event Output:
 struct Terms:
     run: bytes32
     n_peers: uint256
-    steps: uint256
+    last_step: uint256
     epoch_outputs: uint256
     threshold_percent: uint256
     byzantine: uint256
@@ -287,10 +287,10 @@ def _require_dealt(
     output: uint256, dealer: uint256, digest: bytes32, commitment: Bytes[48], path: DynArray[bytes32, 32]
 ):
     """Revert unless this is what the dealer posted for an output."""
-    assert output <= TERMS.steps and dealer < TERMS.n_peers, "no such dealing"
+    assert output <= TERMS.last_step and dealer < TERMS.n_peers, "no such dealing"
     epoch: uint256 = output // TERMS.epoch_outputs
     first: uint256 = epoch * TERMS.epoch_outputs
-    size: uint256 = min(TERMS.epoch_outputs, TERMS.steps + 1 - first)
+    size: uint256 = min(TERMS.epoch_outputs, TERMS.last_step + 1 - first)
     root: bytes32 = self.roots[epoch][dealer]
     leaf: Bytes[133] = concat(b"\x00", self._context(output, dealer), digest, commitment)
     assert root != empty(bytes32) and self._opens(root, sha256(leaf), output - first, size, path), (

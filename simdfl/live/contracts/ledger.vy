@@ -70,6 +70,11 @@ event ChecksDeferred:
     step: uint256
     peer: uint256
 
+event ClosingPostponed:
+    step: uint256
+    closing: uint256
+    is_idle: uint256
+
 event StateAgreed:
     step: uint256
     state: bytes32
@@ -144,6 +149,7 @@ struct Terms:
     grace_percent: uint256
     least_grace_s: uint256
     work_s: uint256
+    last_step: uint256
 
 struct Clock:
     phase: uint256
@@ -214,6 +220,9 @@ summed: uint256
 locked_s: uint256
 delays_paid_s: uint256
 patience_ms: uint256
+postponed_to: uint256
+postponers: HashMap[uint256, uint256]
+idle_round: uint256
 
 
 @deploy
@@ -259,6 +268,69 @@ def _set_clock(c: Clock):
 def _place(step: uint256) -> uint256:
     """Where a step is kept while it can be disputed."""
     return step % (TERMS.window + 2)
+
+
+@internal
+@view
+def _comes_to(step: uint256) -> bool:
+    """Whether a step is at most the closing one."""
+    return step <= TERMS.steps or (step <= TERMS.last_step and step <= self.postponed_to)
+
+
+@internal
+@view
+def _is_idle(round: uint256) -> bool:
+    return round > TERMS.steps and round <= TERMS.last_step and self.idle_round == round
+
+
+@internal
+@view
+def _is_closing(round: uint256) -> bool:
+    """Whether the present step has opened as the closing step, and so has no gradients."""
+    return not self._comes_to(round) or self._is_idle(round)
+
+
+# ---- each call and check once, as the code is close to the limit of its size
+
+
+@internal
+@view
+def _member(account: address) -> uint256:
+    return staticcall Registry(REGISTRY).member(account)
+
+
+@internal
+@view
+def _seated() -> uint256:
+    return staticcall Registry(REGISTRY).seated()
+
+
+@internal
+@view
+def _liars() -> uint256:
+    return staticcall Registry(REGISTRY).liars()
+
+
+@internal
+@view
+def _closed() -> uint256:
+    return staticcall Beacon(BEACON).closed()
+
+
+@internal
+@view
+def _require_commit_of(step: uint256):
+    word: uint256 = self.clock
+    round: uint256 = (word >> 8) & M40
+    assert word & 255 == COMMIT and step < round and step + 1 == round, "not in the commit phase of this step"
+
+
+@internal
+@view
+def _awaited_peer(account: address) -> uint256:
+    peer: uint256 = self._member(account)
+    assert self.awaited & (1 << peer) != 0, "not at work, or it has acted already"
+    return peer
 
 
 # ---- what others read
@@ -365,7 +437,7 @@ def commit(step: uint256, root: bytes32, state: bytes32):
     """Commit to one's gradient, and name the weights from which it was computed."""
     peer: uint256 = self._act(msg.sender, step, state)
     assert self.validators & (1 << peer) == 0, "a validator does not contribute"
-    assert root != empty(bytes32) or step == TERMS.steps, "a root is needed in every step but the closing one"
+    assert root != empty(bytes32) or self._is_closing(step + 1), "a root is needed in every step but the closing one"
     log Committed(step=step, peer=peer, root=root, state=state)
     if self.awaited == 0:
         self._end_commit()
@@ -411,10 +483,8 @@ def _act(account: address, step: uint256, state: bytes32) -> uint256:
     c: Clock = self._clock()
     assert c.phase == COMMIT, "not in the commit phase"
     assert step < c.round and step + 1 == c.round, "not the present step"
-    peer: uint256 = staticcall Registry(REGISTRY).member(account)
-    own: uint256 = 1 << peer
-    assert self.awaited & own != 0, "not at work, or it has acted already"
-    awaited: uint256 = self.awaited & ~own
+    peer: uint256 = self._awaited_peer(account)
+    awaited: uint256 = self.awaited & ~(1 << peer)
     self.awaited = awaited
     self.work[peer] = step | ((self.work[peer] >> 40) + 1) << 40
     votes: uint256 = self.states[step][state] + 1
@@ -431,8 +501,8 @@ def _act(account: address, step: uint256, state: bytes32) -> uint256:
 def probe(step: uint256, root: bytes32):
     """Commit to a gradient on probation: it is checked like any other, and not used."""
     c: Clock = self._clock()
-    assert c.phase == COMMIT and step < c.round and step + 1 == c.round, "not in the commit phase of this step"
-    assert step < TERMS.steps and root != empty(bytes32), "an empty root, or the closing step"
+    self._require_commit_of(step)
+    assert not self._is_closing(c.round) and root != empty(bytes32), "an empty root, or the closing step"
     peer: uint256 = extcall Registry(REGISTRY).count_probe(msg.sender)
     assert self.at_work & (1 << peer) == 0, "at work until the next lock"
     assert self.probes & (1 << peer) == 0, "already probed in this step"
@@ -445,11 +515,10 @@ def probe(step: uint256, root: bytes32):
 def defer_checks(step: uint256):
     """Declare, before one acts in a step, that one's due checks are not done."""
     c: Clock = self._clock()
-    assert c.phase == COMMIT and step < c.round and step + 1 == c.round, "not in the commit phase of this step"
+    self._require_commit_of(step)
     deferring_from_s: uint256 = TERMS.commit_s // 4 if TERMS.grace_percent != 0 else 0
     assert block.timestamp >= c.began + deferring_from_s, "there is still time to check"
-    peer: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
-    assert self.awaited & (1 << peer) != 0, "not at work, or it has acted already"
+    peer: uint256 = self._awaited_peer(msg.sender)
     log ChecksDeferred(step=step, peer=peer)
 
 
@@ -458,9 +527,8 @@ def delay_grace(step: uint256, seconds: uint256):
     """Ask for time to download the weights; all peers share one budget, which grows with the running time."""
     c: Clock = self._clock()
     assert TERMS.grace_percent != 0, "no grace to delay"
-    assert c.phase == COMMIT and step < c.round and step + 1 == c.round, "not in the commit phase of this step"
-    peer: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
-    assert self.awaited & (1 << peer) != 0, "not at work, or it has acted already"
+    self._require_commit_of(step)
+    peer: uint256 = self._awaited_peer(msg.sender)
     saved: uint256 = (c.began - self.delays_paid_s) // DELAY_SHARE
     assert saved >= seconds and saved > TERMS.work_s, "the job has not saved up that much time"
     self.locked_s = c.began + saved - TERMS.work_s
@@ -469,10 +537,34 @@ def delay_grace(step: uint256, seconds: uint256):
         self._move_deadline(deadline)
 
 
+@external
+def postpone_closing(closing: uint256):
+    """Vote for a later closing step; more than b equal votes decide. A late vote does nothing."""
+    word: uint256 = self.clock
+    round: uint256 = (word >> 8) & M40
+    assert closing <= TERMS.last_step, "beyond the limit of steps"
+    peer: uint256 = self._member(msg.sender)
+    if round == 0 or (word & 255) in [DONE, ABORTED] or self._comes_to(closing):
+        return
+    voters: uint256 = self.postponers[closing] | (1 << peer)
+    self.postponers[closing] = voters
+    if bits.count(voters & self._seated()) <= self._liars():
+        return
+    is_idle: bool = self._is_closing(round)
+    if is_idle:
+        self.idle_round = round
+    next: uint256 = (round - 1) // TERMS.epoch_outputs + 1
+    was_dealt: bool = self._comes_to(next * TERMS.epoch_outputs)
+    self.postponed_to = closing
+    log ClosingPostponed(step=round - 1, closing=closing, is_idle=convert(is_idle, uint256))
+    if not was_dealt and next * TERMS.epoch_outputs <= closing:
+        is_dealt: bool = extcall Beacon(BEACON).open_epoch(next)
+
+
 @internal
 def _end_commit():
     c: Clock = self._clock()
-    if c.round > TERMS.steps:
+    if not self._comes_to(c.round):
         self._note_unchecked(c.round, self.awaited)
         self._enter(c, DONE, TERMS.vote_s)
         return
@@ -540,7 +632,7 @@ def _lock():
     acted: uint256 = at_work & ~silent
     validators: uint256 = self.validators
     contributors: uint256 = 0
-    if output != 0:
+    if output != 0 and not self._is_idle(output):
         contributors = acted & ~validators
     makers: uint256 = contributors | (self.probes & ~banned)
     dealers: uint256 = extcall Beacon(BEACON).lock(output, acted, at_work, liars)
@@ -604,7 +696,7 @@ def endorse(step: uint256, header: bytes32):
 def _end_sum(header: bytes32):
     c: Clock = self._clock()
     log Summed(step=c.round - 1, header=header)
-    c.workers = staticcall Beacon(BEACON).closed()
+    c.workers = self._closed()
     c.silent = 0
     self._enter(c, REVEAL, TERMS.reveal_s)
 
@@ -688,7 +780,7 @@ def _open_step():
     c.silent = 0
     self._enter(c, COMMIT, TERMS.commit_s)
     next: uint256 = step // TERMS.epoch_outputs + 1
-    if step % TERMS.epoch_outputs == 0 and next * TERMS.epoch_outputs <= TERMS.steps:
+    if step % TERMS.epoch_outputs == 0 and self._comes_to(next * TERMS.epoch_outputs):
         is_dealt: bool = extcall Beacon(BEACON).open_epoch(next)
     extcall Treasury(TREASURY).refund(OPENING_GAS + len(drawn) * DRAW_GAS, skip_contract_check=True)
 
@@ -705,6 +797,8 @@ def _count_gradients(c: Clock):
     if bits.count(counted & ~unseen) <= 2 * c.liars:
         counted = 0
     log Counted(step=c.round - 1, counted=counted & ~unseen)
+    if self._is_idle(c.round):
+        return
     if TERMS.grace_percent != 0:
         if counted == 0:
             self._after_skip()
@@ -801,7 +895,7 @@ def _draw(c: Clock, randomness: bytes32, at_work: uint256) -> DynArray[uint256, 
 @external
 def advance():
     """End or pause the present phase, if its deadline has passed; any member may call."""
-    caller: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
+    caller: uint256 = self._member(msg.sender)
     c: Clock = self._clock()
     assert c.phase not in [DONE, ABORTED] and block.timestamp > c.deadline, "nothing is overdue"
     extcall Treasury(TREASURY).refund(ADVANCE_GAS, skip_contract_check=True)
@@ -818,7 +912,7 @@ def advance():
     elif c.phase == COMMIT:
         self._end_commit()
     elif c.phase == REVEAL:
-        c.silent = staticcall Beacon(BEACON).closed()
+        c.silent = self._closed()
         self._set_clock(c)
         self._end_reveal()
     else:
@@ -911,7 +1005,7 @@ def _prolongs(c: Clock) -> bool:
 @internal
 def _recall() -> uint256:
     """Let the suspended peers contribute to the present step, and return them."""
-    recalled: uint256 = staticcall Registry(REGISTRY).seated() & ~self.at_work
+    recalled: uint256 = self._seated() & ~self.at_work
     self.at_work |= recalled
     self.awaited |= recalled
     c: Clock = self._clock()
@@ -939,8 +1033,8 @@ def _has_quorum(c: Clock, waited: uint256) -> bool:
     """Whether a phase may end so far into its pause."""
     settles: bool = QUARTERS * waited > TERMS.pause_s
     if c.phase == REGISTER:
-        needed: uint256 = self._fewest(staticcall Registry(REGISTRY).liars()) if settles else TERMS.n_founders
-        return bits.count(staticcall Registry(REGISTRY).seated()) >= needed
+        needed: uint256 = self._fewest(self._liars()) if settles else TERMS.n_founders
+        return bits.count(self._seated()) >= needed
     if c.phase == COMMIT:
         return self._has_commitments(c, settles)
     if c.phase == REVEAL:
@@ -960,10 +1054,10 @@ def _has_commitments(c: Clock, settles: bool) -> bool:
     if self.awaited == 0:
         return True
     acted: uint256 = self.at_work & ~self.awaited & ~(staticcall Registry(REGISTRY).banned_peers())
-    liars: uint256 = staticcall Registry(REGISTRY).liars()
+    liars: uint256 = self._liars()
     if bits.count(acted) < self._fewest(liars) or self.agreed != c.round:
         return False
-    if settles or c.round > TERMS.steps or bits.count(acted & ~self.validators) > 2 * liars:
+    if settles or self._is_closing(c.round) or bits.count(acted & ~self.validators) > 2 * liars:
         return True
     before: uint256 = self.paused_since_s[self._stage(c) - 1]
     return before != 0 and QUARTERS * (c.began - before) >= TERMS.pause_s
@@ -972,7 +1066,7 @@ def _has_commitments(c: Clock, settles: bool) -> bool:
 @internal
 @view
 def _has_reports(c: Clock) -> bool:
-    openers: uint256 = c.workers - staticcall Beacon(BEACON).closed()
+    openers: uint256 = c.workers - self._closed()
     contributors: uint256 = self.contributors
     if 2 * openers <= max(c.workers, 2 * c.liars):
         return False
@@ -999,9 +1093,9 @@ def _charge_delay(c: Clock):
 def _begin_grace():
     """Bring the deadline forward once all but b peers have acted."""
     c: Clock = self._clock()
-    if c.round == 0 or c.round > TERMS.steps:
+    if c.round == 0 or self._is_closing(c.round):
         return
-    awaited: uint256 = staticcall Beacon(BEACON).closed() if c.phase == REVEAL else bits.count(self.awaited)
+    awaited: uint256 = self._closed() if c.phase == REVEAL else bits.count(self.awaited)
     if awaited <= c.liars:
         deadline: uint256 = self._grace_end(c)
         if deadline < c.deadline:
@@ -1022,7 +1116,7 @@ def _grace_end(c: Clock) -> uint256:
     begins: uint256 = max(block.timestamp, self.locked_s + TERMS.work_s)
     if self._has_quorum(c, 0):
         return max(begins + self._grace(max(took, TERMS.work_s)), self._earliest_end(c))
-    can_recall: bool = staticcall Registry(REGISTRY).seated() & ~self.at_work != 0
+    can_recall: bool = self._seated() & ~self.at_work != 0
     return begins + TERMS.least_grace_s + TERMS.work_s if can_recall else c.deadline
 
 
@@ -1036,7 +1130,7 @@ def _grace(took: uint256) -> uint256:
 @view
 def _can_spare(silent: uint256) -> bool:
     """Whether the honest peers among the rest can make a quorum alone."""
-    remaining: uint256 = staticcall Registry(REGISTRY).seated() & ~(staticcall Registry(REGISTRY).resting()) & ~silent
+    remaining: uint256 = self._seated() & ~(staticcall Registry(REGISTRY).resting()) & ~silent
     return bits.count(remaining) > 3 * self._clock().liars + TERMS.validators
 
 
@@ -1057,7 +1151,7 @@ def _after_skip():
 @view
 def _is_patient(c: Clock) -> bool:
     """Whether the patience continues a COMMIT beyond its usual deadline."""
-    if c.phase != COMMIT or c.round > TERMS.steps or self.awaited == 0:
+    if c.phase != COMMIT or self._is_closing(c.round) or self.awaited == 0:
         return False
     return self._earliest_end(c) >= block.timestamp
 
@@ -1084,7 +1178,7 @@ def _abort(reason: String[64]):
 def withdraw():
     """Take one's deposit and rewards, when nothing that one did can be disputed any more."""
     caller: address = msg.sender
-    peer: uint256 = staticcall Registry(REGISTRY).member(caller)
+    peer: uint256 = self._member(caller)
     c: Clock = self._clock()
     work: uint256 = self.work[peer]
     if c.phase in [DONE, ABORTED]:

@@ -62,5 +62,5 @@ def prove(output: uint256, transcript: Bytes[16384], commitment: Bytes[48], path
         return
     self.proven[epoch][dealer] = place + 1
     log Proven(output=output, dealer=dealer)
-    if place + 1 == min(beacon.TERMS.epoch_outputs, beacon.TERMS.steps + 1 - epoch * beacon.TERMS.epoch_outputs):
+    if place + 1 == min(beacon.TERMS.epoch_outputs, beacon.TERMS.last_step + 1 - epoch * beacon.TERMS.epoch_outputs):
         beacon.dealt[epoch] |= 1 << dealer

@@ -77,7 +77,7 @@ struct Terms:
     window: uint256
     probation_steps: uint256
     is_checked: uint256
-    steps: uint256
+    last_step: uint256
     reward: uint256
     pauses: bool
 
@@ -306,7 +306,7 @@ def _rest(peers: uint256, until: uint256, reason: bytes32):
     tired: uint256 = peers & ~self.banned & ~self.resting
     if tired != 0:
         self.resting |= tired
-        end: uint256 = TERMS.steps + 1 if TERMS.pauses else until
+        end: uint256 = TERMS.last_step + 1 if TERMS.pauses else until
         self.rested[end] |= tired
         log Rests(peers=tired, until=end, reason=reason)
 

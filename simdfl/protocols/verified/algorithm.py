@@ -34,6 +34,7 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.membership`: joining, state sync, leaving and rejoining.
 * :mod:`~simdfl.protocols.verified.attendance`: returning to work in a job that can pause.
 * :mod:`~simdfl.protocols.verified.reprieve`: catching up on busy links, in a job with a grace.
+* :mod:`~simdfl.protocols.verified.repeats`: postponing the closing step, to repeat lost steps.
 * :mod:`~simdfl.protocols.verified.anchoring`: checkpoints of the peers' sidechain on a base chain.
 
 A first reading needs none of them. ``arithmetic`` and ``stretches`` handle non-reproducible floating point,
@@ -89,6 +90,7 @@ from simdfl.protocols.verified.partitioned.deviations import DeviantPartitionedE
 from simdfl.protocols.verified.partitioned.messages import SumMessages
 from simdfl.protocols.verified.payout import Payout
 from simdfl.protocols.verified.peer import Member, Removed
+from simdfl.protocols.verified.repeats import Repeats
 
 
 class VerifiedPeer(Member):
@@ -121,6 +123,7 @@ class VerifiedPeer(Member):
         self.checker = ObservedChecker(self, self.checks)
         self.court = DeviantCourt(self, self.checks, evidence)
         self.attendance = Attendance(self)
+        self.repeats = Repeats(self, self.checker)
         self.payout = Payout(self)
         self.anchoring = None if base is None else Anchoring(self, base)
 
@@ -154,10 +157,15 @@ class VerifiedPeer(Member):
         """Run the steps in order; an ejected peer may rejoin through probation."""
         try:
             record = yield from self.during("BEGIN", self.begin(max(self.newest_step, 0)))
-            while record.step < self.job.terms.steps:
-                yield from self.make_step(record)
+            while True:
+                if not self.is_closing(record.step):
+                    yield from self.make_step(record)
+                else:
+                    yield from self.attendance.attend(record, self.close(record))
+                    if record.step == self.closing_step:
+                        return
+                    yield from self.end_step(record)  # an idle one
                 record = yield from self.during("BEGIN", self.begin(record.step + 1))
-            yield from self.attendance.attend(record, self.close(record))
         except (Removed, ProtocolAborted) as end:
             self.job.trace(self.env.now, PeerLeft(max(self.newest_step, 0), self.index, str(end)))
             self.checker.begin(self.newest_step)  # a peer that leaves still owes the checks of its last step
@@ -174,6 +182,10 @@ class VerifiedPeer(Member):
         yield from self.attendance.attend(record, work)
         self.ahead_s = 0.0  # none of the following work was precomputed
         self.checker.begin(record.step)
+        yield from self.end_step(record)
+
+    def end_step(self, record: StepRecord) -> Life:
+        """Run the phases of a step from its lock on."""
         yield from self.during("LOCK", self.until("Locked", record.step + 1))  # the lock before output step + 1
         record.at_work = self.history.at_work[record.step]  # a pause may have recalled more
         record.contributors = list(self.history.posted[record.step])
@@ -201,6 +213,7 @@ class VerifiedPeer(Member):
         self.court.after_step_opened(step)
         self.requests.begin_step(record)  # does nothing in an honest peer
         yield from self.membership.follow_plan(record)
+        self.repeats.vote(step)
         return record
 
     def compute_and_commit(self, record: StepRecord) -> Life:
@@ -259,7 +272,7 @@ class VerifiedPeer(Member):
 
     def wait_with_all(self, step: int) -> Life:
         """Delay the own transaction as all peers do: for replays, block space, or peers on probation."""
-        if step < self.job.terms.steps:
+        if not self.is_closing(step):
             yield from self.checker.wait_for_replays(step)
             yield from self.leave_room_in_blocks(step)
             yield from self.membership.let_newcomers_go_first(step)
@@ -333,15 +346,16 @@ class VerifiedPeer(Member):
 
         Peers also sign the hash of the block that opened the step, so that the adversary cannot present a
         rewritten history to an auditor. Checkers first check the last step, as disputes can be opened only for a
-        short time afterwards.
+        short time afterwards. If what they find postpones the end, this returns with the step's lock.
         """
         self.checker.begin(record.step)
         yield from self.checker.finish(record.step)
+        yield from self.repeats.hold_closing(record.step)
         if record.suspect is not None:
             yield from self.validate(record)
         elif self.index in record.at_work and not self.is_past_commit(record.step):
             self.checker.defer_if_behind(record.step)
             seen = self.chain.opened_in[record.step].hash
             self.chain.submit("ledger", "commit", record.step, seen, record.state.digest)
-        yield self.over
+        yield from self.repeats.await_closing(record.step)
         self.checker.begin(record.step)  # as a substitute for checkers that have missed the closing step

@@ -61,7 +61,7 @@ class Anchoring:
     def _is_signed(self, epoch: int, signer: int, message: Message) -> bool:
         """Return whether a message is an authentic signature of an anchor, for an epoch of this job."""
         terms = self._peer.job.terms
-        can_be = epoch <= terms.steps // terms.epoch_outputs and message.payload_bytes <= ANCHOR_BYTES
+        can_be = epoch <= terms.last_step // terms.epoch_outputs and message.payload_bytes <= ANCHOR_BYTES
         return can_be and self._peer.job.messenger.is_authentic(message)
 
     def _let_pass(self, message: Message) -> bool:
@@ -77,7 +77,7 @@ class Anchoring:
         """Pay in the stake, anchor every epoch, settle, and withdraw the payout."""
         peer, terms = self._peer, self._peer.job.terms
         self.base.submit("anchor", "register", value_wei=terms.deposit_wei)
-        for step in range(terms.epoch_outputs, terms.steps + 1, terms.epoch_outputs):
+        for step in range(terms.epoch_outputs, terms.last_step + 1, terms.epoch_outputs):
             peer.also(self._anchor_epoch(step // terms.epoch_outputs - 1, step))
         yield from self._until_over()
         if not peer.over.triggered:

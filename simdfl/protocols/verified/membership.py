@@ -205,7 +205,7 @@ class Membership:
         No later step allows a retry. So the timeout covers a response queued behind all other peers, plus one
         phase for adversarial delay of the requests.
         """
-        peer, last = self._peer, self._peer.job.terms.steps
+        peer, last = self._peer, self._peer.closing_step
         is_there = peer.index in peer.history.followers and not peer.has_crashed
         if is_there and peer.history.states.get(last, peer.state.digest) != peer.state.digest:
             if (yield from self.fetch(last)) is None:
@@ -215,7 +215,7 @@ class Membership:
 
     def take_result(self) -> Life:
         """Go back to the job's result, if disputes at its end have excluded the last steps."""
-        peer, last = self._peer, self._peer.job.terms.steps
+        peer, last = self._peer, self._peer.closing_step
         result = peer.history.rollbacks.result(last)
         is_there = peer.index in peer.history.followers and not peer.has_crashed
         if is_there and result < last and (yield from self.recover_saved(result)):
@@ -332,8 +332,8 @@ class Membership:
             weights = Message(
                 "STATE", step, self._peer.index, self._content(record), size_bytes, Traffic.GRADIENT
             )
-            terms = self._peer.job.terms  # the final weights cannot be requested again in a later step
-            once_in_s = 0.0 if step == terms.steps else PROMPT_ONCE_IN * terms.n_peers * self._answer_s()
+            is_final = step == self._peer.closing_step  # these cannot be requested again in a later step
+            once_in_s = 0.0 if is_final else PROMPT_ONCE_IN * self._peer.job.terms.n_peers * self._answer_s()
             self._requests.answer(sender, weights, once_in_s=once_in_s)
 
     # ---- leaving

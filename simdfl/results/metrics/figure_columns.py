@@ -360,6 +360,13 @@ OF_RUN = (
         dtype="Int64",
     ),
     Column(
+        "applied_updates",
+        "updates in the final model: the steps that were neither skipped nor undone",
+        label="updates applied",
+        dtype="Int64",
+        more_is_better=True,
+    ),
+    Column(
         "skipped_steps",
         "steps without an update, as too few gradients were included (verified, secure_aggregation)",
         label="updates skipped",

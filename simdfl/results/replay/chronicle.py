@@ -18,7 +18,7 @@ ANY = "any"
 PHASE_OF_CALL = {
     **dict.fromkeys(("fund", "register", "commit_data"), "register"),
     **dict.fromkeys(("deal", "prove", "confirm", "dispute"), "deal"),
-    **dict.fromkeys(("commit", "attest", "probe", "defer_checks", "delay_grace"), "commit"),
+    **dict.fromkeys(("commit", "attest", "probe", "defer_checks", "delay_grace", "postpone_closing"), "commit"),
     **dict.fromkeys(("keep_seat", "leave", "rejoin"), "commit"),
     **dict.fromkeys(("reveal", "publish"), "beacon"),
     "endorse": "exchange",
@@ -53,6 +53,7 @@ class Chronicle:
         self._receivers: dict[int, int] = {}
         self._removed: set[int] = set()
         self._phase = "register"
+        self._closing = terms.steps
         self._call = Call(0, "", 0, 0, "", ())
 
     def take(self, block: Block) -> None:
@@ -117,11 +118,14 @@ class Chronicle:
         pairs = [(validator, target) for validator, target, _ in f["draws"]]
         self._step.drawn = pairs
         # The contracts fix the active set at the lock, so it still holds those who were removed since.
-        step = Step(f["step"], beginning=f["randomness"])
+        step = Step(f["step"], beginning=f["randomness"], is_closing=f["step"] == self._closing)
         step.roster = [peer for peer in f["at_work"] if peer not in self._removed]
         for pair in pairs:
             (step.void if pair[0] in self._removed else step.pairs).append(pair)
         self.steps.append(step)
+
+    def _on_closingpostponed(self, f: dict[str, Any]) -> None:
+        self._closing = self._step.postponed_to = f["closing"]
 
     def _on_paused(self, f: dict[str, Any]) -> None:
         self._step.pauses[self._phase] = Pause(f["since"], f["since"], f["peers"])

@@ -96,7 +96,8 @@ class Lines:
     def __init__(self, about: About, first: int = SETUP, last: int | None = None) -> None:
         self.about = about
         self.chronicle = None if about.terms is None else Chronicle(about.terms)
-        self._first, self._last = first, about.steps if last is None else last
+        end = about.steps if about.terms is None else about.terms.last_step
+        self._first, self._last = first, end if last is None else last
         self._steps: list[Step] = [] if self.chronicle is None else self.chronicle.steps
         self._told = self._stand = 0
         self._rows: dict[int, Row] = {}
@@ -252,6 +253,7 @@ class Lines:
             "owners": step.owners,
             "is_summed": bool(step.header) or None,
             "rolled_back_to": step.rolled_back_to,
+            "postponed_to": step.postponed_to,
             "dealers": step.dealers,
             "silent": step.withheld,
             "joined": step.joined,

@@ -12,6 +12,7 @@ from simdfl.results.replay.sentences import (
     comings_and_goings,
     opinions,
     pause_sentence,
+    postponement,
     success_sentence,
     void_checks,
 )
@@ -76,8 +77,9 @@ def _compute(step: Step, terms: Terms) -> str:
             f" As a checker, every peer also computes again what up to {terms.checks} others sent in step "
             f"{step.number - 1}."
         )
-    if step.number == terms.steps:
-        return (f"Training is over. {opened(checks)}." if checks else "Training is over.") + by_all
+    if step.is_closing:
+        over = "This step has no training." if step.postponed_to else "Training is over."
+        return (f"{over} {opened(checks)}." if checks else over) + by_all
     text = (
         f"{len(step.roster) - len(step.pairs)} peers each look at some examples and work out a proposal: how to "
         "change the model so that it gets more of them right."
@@ -95,14 +97,14 @@ def _checks(step: Step) -> str:
 
 
 def _commit(step: Step, terms: Terms) -> str:
-    if step.number == terms.steps:
+    if step.is_closing:
         text = "Every peer publishes the fingerprint of the finished model."
     else:
         text = (
             "Each peer publishes a fingerprint of its proposal. Nobody sees the proposal yet, but from now on "
             "nobody can change it."
         )
-    return text + opinions(step)
+    return text + opinions(step) + postponement(step)
 
 
 def _exchange(step: Step, terms: Terms) -> str:
@@ -163,7 +165,7 @@ def _update(step: Step, terms: Terms) -> str:
         return text + accuracy_sentence(step)
     text = "Proposals that are too long are shortened. The model follows the average of all."
     if not step.counted:
-        text = "Too few proposals count: the model stays as it is."
+        text = f"{'No' if step.is_closing else 'Too few'} proposals count: the model stays as it is."
     return text + accuracy_sentence(step) + comings_and_goings(step)
 
 

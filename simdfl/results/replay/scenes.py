@@ -42,7 +42,8 @@ def phases_of(step: Step) -> list[str]:
     if step.number == SETUP:
         phases = ["register", *(name for name in ("deal", "beacon") if name in entered)]
     else:
-        phases = ["compute", "commit", *(["exchange", "beacon"] if "beacon" in entered else [])]
+        after_lock = ["beacon"] if step.is_closing else ["exchange", "beacon"]
+        phases = ["compute", "commit", *(after_lock if "beacon" in entered else [])]
     if step.withheld:
         phases.append("recover")
     if step.cases or any(not removal.in_recovery for removal in step.removals):

@@ -99,8 +99,9 @@ def _compute(step: Step, terms: Terms) -> str:
     checks, by_all = _checks(step), ""
     if terms.checks and step.number:
         by_all = f" Each peer also checks up to {terms.checks} of step {step.number - 1}'s gradients."
-    if step.number == terms.steps:
-        return (f"Training is over. {opened(checks)}." if checks else "Training is over.") + by_all
+    if step.is_closing:
+        over = "This step has no training." if step.postponed_to else "Training is over."
+        return (f"{over} {opened(checks)}." if checks else over) + by_all
     working = len(step.roster) - len(step.pairs)
     batches = f"that r{raised(step.number - 1)} = {short(step.beginning)} gives it."
     text = f"{working} peers compute gradients gᵢ, each on the batch {batches}"
@@ -128,13 +129,19 @@ def _checks(step: Step) -> str:
 
 
 def _commit(step: Step, terms: Terms) -> str:
-    if step.number == terms.steps:
+    if step.is_closing:
         text = f"Every peer puts the digest of the final model on chain: {short(step.state)}."
     else:
         text = "Contributors put the hash cᵢ of their gradient on chain. Nobody sees a gradient yet."
-    return (
-        text + opinions(step) + (f" Beside it, {step.dealt} peers deal secrets for later." if step.dealt else "")
-    )
+    dealing = f" Beside it, {step.dealt} peers deal secrets for later." if step.dealt else ""
+    return text + opinions(step) + postponement(step) + dealing
+
+
+def postponement(step: Step) -> str:
+    """Return that peers have voted for more steps, if they have."""
+    if step.postponed_to is None:
+        return ""
+    return f" To repeat what was lost, peers vote to go on until step {step.postponed_to - 1}."
 
 
 def opinions(step: Step) -> str:
@@ -205,7 +212,7 @@ def _update(step: Step, terms: Terms) -> str:
     if step.header:
         text = f"All take the same step along the endorsed sum: x{then} = optimiser(x{now}, ĝ)."
     if not step.counted:
-        text = "Too few gradients count: the weights stay as they are."
+        text = f"{'No' if step.is_closing else 'Too few'} gradients count: the weights stay as they are."
     if step.rolled_back_to is not None:
         text = f"All roll back to earlier weights and optimiser state: x{then} = x{raised(step.rolled_back_to)}."
     if step.accuracy is not None:

@@ -81,6 +81,10 @@ class Step:
     number: int
     began_s: int = 0
     """Time of the block with its first call."""
+    is_closing: bool = False
+    """Whether it opened as the closing step, which has no gradients."""
+    postponed_to: int | None = None
+    """The closing step that peers have voted for in this one, to repeat lost steps."""
     beginning: str = ""
     """r^(t-1), with which it opens."""
     output: str = ""

@@ -61,7 +61,8 @@ DETAILS = {
         "Robustness in numbers",
         (
             *("byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
-            *("skipped_steps", "left_out_share", "fallback_steps", "undone_steps", "invalid_gradients_kept"),
+            *("applied_updates", "skipped_steps", "left_out_share", "fallback_steps"),
+            *("undone_steps", "invalid_gradients_kept"),
             *("escape_probability", "worst_step_s", "last_ban_s", "attack_success"),
         ),
     ),

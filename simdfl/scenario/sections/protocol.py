@@ -141,11 +141,17 @@ class Protocol(Section):
     )
     params: Params = Field(default_factory=dict, description="Parameters of the protocol, by name.")
     steps: Annotated[Count, LIVE] = Field(default=100, description="Training steps.")
+    spare_steps: Annotated[Whole, LIVE, DERIVED, MUST_APPLY] = Field(
+        default=0,
+        json_schema_extra=derivable,
+        description="The most steps that a verified job adds to repeat undone and skipped ones, so that "
+        "protocol.steps updates remain. auto: as many as protocol.steps.",
+    )
     verification: Annotated[Literal["auto", "sampled"], LIVE, UNDECLARED] = Field(
         default="auto",
         exclude=True,  # all its effect is in the keys that are derived from it
         description="What verified derives for the keys that you leave out. auto: the safest set that the job "
-        "allows. sampled: two validators, and no checkers, replays, rollbacks, pause or grace.",
+        "allows. sampled: two validators, and no checkers, replays, rollbacks, spare steps, pause or grace.",
     )
     validators: Annotated[Whole, LIVE, DERIVED] = Field(
         default=2,
@@ -217,4 +223,6 @@ class Protocol(Section):
         default_factory=lambda: Arithmetic(), description="When a recomputed gradient matches the committed one."
     )
 
-    _derived = unstated(validators="auto", checks="auto", replay_steps="auto", rollback_steps=None)
+    _derived = unstated(
+        spare_steps="auto", validators="auto", checks="auto", replay_steps="auto", rollback_steps=None
+    )

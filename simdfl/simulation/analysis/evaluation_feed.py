@@ -91,7 +91,7 @@ class EvaluationFeed:
             if missing and not self._has_its_model(waiting.step, missing):
                 return
             self._waiting.popleft()
-            if self._tell(self._row(waiting, missing)) and waiting.step + 1 < self._world.scenario.protocol.steps:
+            if self._tell(self._row(waiting, missing)) and waiting.step < self._observer.last_step:
                 self._waiting.clear()
                 self._observer.stop_after(waiting.step)
                 raise RunStopped(f"by on_evaluation after step {waiting.step}")

@@ -10,7 +10,7 @@ from contracts_model.terms import ENDED
 from simdfl.kernel import Actor
 from simdfl.notices import Notice
 from simdfl.scenario.applicability import obstacle_to_pausing
-from simdfl.simulation.analysis.progress import left_out_notices, skipped_steps
+from simdfl.simulation.analysis.progress import lacking_updates_notices, left_out_notices, skipped_steps
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
@@ -58,6 +58,7 @@ def liveness_notices(world: World, outcome: str) -> Iterator[Notice]:
             "skipped_updates",
             "contracts.absence",
         )
+    yield from lacking_updates_notices(world, outcome)
     if terms.grace_percent:
         yield from left_out_notices(world)
         yield from _weak_grace_notices(terms)

@@ -12,14 +12,39 @@ from simdfl.support.formatting import listed
 
 
 def progress_figures(world: World, step_s: float) -> Row:
-    """Return ``skipped_steps``, ``update_s`` and ``left_out_share``, given the mean time of a step."""
+    """Return the counts of applied and skipped updates, ``update_s`` and ``left_out_share``.
+
+    `step_s` is the mean time of a step.
+    """
     skipped, steps_each = skipped_steps(world), steps_per_update(world)
     due, left_out = _count_gradients(world)
     return {
+        "applied_updates": applied_updates(world),
         "skipped_steps": None if skipped is None else len(skipped),
         "update_s": None if steps_each is None else step_s * steps_each,
         "left_out_share": left_out.total() / due if due else None,
     }
+
+
+def applied_updates(world: World) -> int:
+    """Return how many updates the result holds: the finished steps that were neither skipped nor undone."""
+    steps = world.observer.steps
+    if (truth := world.observer.truth) is not None:
+        return truth.rollbacks.updates(truth.rollbacks.result(max(steps, default=-1) + 1))
+    return len(steps.keys() - (skipped_steps(world) or set()))
+
+
+def lacking_updates_notices(world: World, outcome: str) -> Iterator[Notice]:
+    """Yield a notice if a job that repeats lost steps has ended without all its updates."""
+    protocol, applied = world.scenario.protocol, applied_updates(world)
+    if outcome == "completed" and world.job is not None and protocol.spare_steps and applied < protocol.steps:
+        is_used_up = len(world.observer.steps) + 1 >= world.job.terms.last_step
+        why = "the spare steps are used up; raise protocol.spare_steps" if is_used_up else "a tally came too late"
+        yield Notice(
+            f"the model has only {applied} of {protocol.steps} updates, as {why}.",
+            "lacking_updates",
+            "protocol.spare_steps",
+        )
 
 
 def skipped_steps(world: World) -> set[int] | None:

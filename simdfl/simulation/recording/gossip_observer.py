@@ -101,7 +101,7 @@ class GossipObserver(Observer):
         row["models"][event.state] += not is_first
         if self.is_evaluated(event.step):
             row |= self._figures(event, state)
-        if event.step == self._last:
+        if event.step == self.last_step:
             self._done.add(event.peer)
         if event.peer in self.sample:
             self._made[event.peer], self._last_made_s = event.step + 1, now_s
@@ -150,7 +150,7 @@ class GossipObserver(Observer):
 
     def stop_after(self, step: int) -> None:
         """Drop the evaluations of later steps that only some peers have made: they are of the fastest alone."""
-        self._next_moment = self._last + 1
+        self._next_moment = self.last_step + 1
         for unfinished in self._snapshots:
             if unfinished > step:
                 self.steps[unfinished] |= dict.fromkeys(EVALUATED)

@@ -74,6 +74,7 @@ def test_no_invalid_gradient_stays_no_honest_stake_is_lost_and_the_job_learns(se
     run = simdfl.simulate(draw_job(seed), baselines=False, twin=False)
     assert run.outcome == "completed"
     assert run.figures["invalid_gradients_kept"] == 0
+    assert run.figures["applied_updates"] == STEPS
     assert run.figures["honest_banned"] == run.figures["honest_unseated"] == 0
     assert set(run.accounts.loc[~run.accounts["byzantine"], "slashed_wei"].map(int)) == {0}
     assert run.figures["accuracy"] > 0.7

@@ -35,6 +35,7 @@ from simdfl.simulation.unused_settings import foreseen
 from simdfl.support.formatting import format_duration
 from tests.results.made_up_sweeps import sweep_of
 from tests.results.recorded_run import small_run, small_tables
+from tests.support.small_runs import ONE_VALIDATOR
 
 TWIN = "unverified_honest_all_reduce"
 
@@ -150,7 +151,7 @@ def test_a_long_command_counts_as_the_lines_that_it_takes():
 
 
 def tables_of(*changes):
-    loaded = load("quick", list(changes))
+    loaded = load("quick", [*ONE_VALIDATOR, *changes])
     return collect(loaded, {"main": build(loaded.scenario).run()}, 1.0)
 
 

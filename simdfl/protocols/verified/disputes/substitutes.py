@@ -103,7 +103,7 @@ def assign_with_substitutes(
     history: ChainHistory, terms: Terms, step: int, due: Sequence[int]
 ) -> dict[int, list[int]]:
     """Return by peer whose included gradients of a step it must check, given who acted in the steps `due`."""
-    seen = [attendance(history, each, terms.steps) for each in due]
+    seen = [attendance(history, each, history.closing_step(terms)) for each in due]
     culprits = history.rollbacks.culprits
     assigned = defaultdict(list)
     for contributor, ring in _rings(history, terms, step, history.counted[step]).items():

@@ -15,6 +15,7 @@ function extendStory(story, part) {
   for (const told of part.steps ?? []) {
     const step = { ...STEP, ...told };
     story.steps.push(step);
+    story.run.steps = step.postponed_to ?? story.run.steps; // a job that repeats lost steps grows
     step.scenes.forEach((scene, index) => story.moments.push({ step, scene, index }));
   }
   for (const name of ["functions", "events", "reasons", "blocks"]) story[name].push(...(part[name] ?? []));

@@ -77,7 +77,7 @@ def main_profile(world: World, profile: ChainProfile) -> ChainProfile:
 def fund_rewards(chain: Blockchain, owner: Owner) -> None:
     """Let the owner fill the pot: for rewards, and for gas that is paid back. Without it no job begins."""
     terms = chain.job.terms
-    refunds_wei = REFUNDED_GAS * (terms.steps + 1) * 2 * chain.profile.base_fee_wei
+    refunds_wei = REFUNDED_GAS * (terms.last_step + 1) * 2 * chain.profile.base_fee_wei
     owner.call("treasury", "fund", gas_limit=FUND_GAS_LIMIT, value_wei=terms.promised_wei + refunds_wei)
 
 

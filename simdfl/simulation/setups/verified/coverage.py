@@ -55,7 +55,7 @@ def _coverages(world: World, terms: Terms) -> list[Coverage]:
         return []
     history = world.chain.history
     opened = history.open_step
-    has_ended = opened == terms.steps or bool(history.abort_reason)
+    has_ended = opened == history.closing_step(terms) or bool(history.abort_reason)
     undone = history.rollbacks.undone(opened)
     steps = range(opened if has_ended else opened - terms.window)
     standing = [step for step in steps if history.counted[step] and step not in undone]
@@ -67,10 +67,11 @@ def _coverage(world: World, terms: Terms, history: ChainHistory, step: int) -> C
     acted = history.acted(step)
     missing = set(world.honest - acted)
     if terms.exact_rollbacks:
-        due = due_steps(step, min(history.open_step, step + terms.window), terms.steps, is_over=True)
+        closing = history.closing_step(terms)
+        due = due_steps(step, min(history.open_step, step + terms.window), closing, is_over=True)
         owed = assign_with_substitutes(history, terms, step, due)
         for first in due[:1]:  # a substitute can be Byzantine, so it is as if these had never been in the ring
-            missing |= world.honest - attendance(history, first, terms.steps).finished
+            missing |= world.honest - attendance(history, first, closing).finished
     else:
         owed = drawn_checkers(history, terms, step)
     unconvicted = set(history.counted[step]) - history.banned  # the checks of the others can be moot

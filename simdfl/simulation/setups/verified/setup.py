@@ -90,6 +90,8 @@ class Verified(Setup):
         world.peers.extend(peers)
         if contracts.terms.replay_steps:
             world.training.carried_into = HonestReplay(peers, chains.main.history).before
+        if contracts.terms.spare_steps:
+            world.training.engine.round_of = chains.main.history.rollbacks.updates
         world.observer.truth = GroundTruth(peers, chains.main.history)
         world.observer.rollback_targets = chains.main.history.rollbacks.targets
         if scenario.output.audit:

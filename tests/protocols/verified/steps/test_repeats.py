@@ -1,0 +1,105 @@
+"""``protocol.steps`` counts the updates that remain: undone and skipped steps are repeated, up to a limit."""
+
+import numpy as np
+import pytest
+
+from simdfl.learning.engine.local_steps import LocalSteps
+from tests.freeplay.clean_model import surviving_steps
+from tests.protocols.verified.disputes.test_checkers import codes, striking
+from tests.support.audited_run import audit_with_head
+from tests.support.plain_job import plain_weights
+from tests.support.small_runs import PARTITIONED, ROLLING_BACK, events, run_small, weights_agree
+
+STEPS = 7
+"""The first epoch of the beacon ends with the closing step, so a repeat needs an epoch that was not planned."""
+BARE = f"protocol={{steps: {STEPS}, verification: auto, validators: auto}}"
+
+
+def assert_whole(world, result, folder):
+    """The result is that of a plain loop with all its steps, the peers hold it, and an audit finds it clean."""
+    history = world.chain.history
+    applied = [step for step in surviving_steps(result) if history.counted[step]]
+    assert result.completed
+    assert len(applied) == result.summary["applied_updates"] == world.scenario.protocol.steps
+    assert result.params == pytest.approx(plain_weights(world, applied), abs=1e-5)
+    for index in world.honest:
+        assert np.array_equal(world.peers[index].state.params, result.params)
+    assert weights_agree(world, result)
+    assert result.steps[-1]["accuracy"] == world.training.evaluate(world.observer.final_state).accuracy
+    assert all(row["byzantine"] for row in result.removals)
+    assert "lacking_updates" not in codes(result)
+    assert audit_with_head(folder, result).verdict == "clean"
+
+
+def test_a_calm_job_votes_on_nothing_and_has_the_steps_and_weights_of_one_without_spare_steps():
+    (world, spare), (_, without) = run_small(BARE), run_small(BARE, "protocol.spare_steps=0")
+    assert not any(row["function"] == "postpone_closing" for row in spare.calls)
+    assert [row["first_finished_s"] for row in spare.steps] == [row["first_finished_s"] for row in without.steps]
+    assert np.array_equal(spare.params, without.params)
+    assert world.job.terms.spare_steps == STEPS
+
+
+@pytest.mark.parametrize(
+    ("step", "more"),
+    [
+        (STEPS - 1, ()),
+        (2, ()),
+        (STEPS - 2, ()),
+        (STEPS - 1, (PARTITIONED,)),
+        (STEPS - 1, ("network.knowledge=local",)),
+        (STEPS - 1, ("contracts.absence=penalise",)),
+        (STEPS - 1, ("chain.profile=ethereum_l1", "contracts.deal_s=null")),
+        (STEPS - 1, ("protocol.validators=2", "contracts.assumed_byzantine=2")),
+        (STEPS - 1, ("protocol.anchoring.policy=epoch", "contracts.deal_s=null")),
+    ],
+)
+def test_the_steps_that_an_invalid_gradient_undoes_are_repeated(step, more, tmp_path):
+    world, result = run_small(BARE, striking(step), *more)
+    assert not result.summary["skipped_steps"]
+    assert 0 < result.summary["undone_steps"] <= len(result.steps) - STEPS <= 3  # an idle step can follow them
+    assert_whole(world, result, tmp_path / "run")
+
+
+def test_attackers_that_each_strike_in_the_then_last_step_postpone_the_end_each_time(tmp_path):
+    groups = [
+        f"{{name: sign_flip, peers: [{9 - turn}], start_step: {STEPS - 1 + 2 * turn}}}" for turn in range(3)
+    ]
+    world, result = run_small(BARE, f"adversaries=[{', '.join(groups)}]")
+    assert [fields["closing"] for fields in events(world, "ClosingPostponed")] == [9, 11, 13]
+    assert list(world.chain.history.idle) == [7, 9, 11]
+    assert_whole(world, result, tmp_path / "run")
+
+
+def test_a_rollback_of_validators_is_repeated_too(tmp_path):
+    attack = "adversaries=[{name: sign_flip, peers: [9], start_step: 19, params: {scale: 5}}]"
+    world, result = run_small(*ROLLING_BACK, "protocol.steps=32", "protocol.spare_steps=32", attack)
+    assert result.summary["undone_steps"] > 9
+    assert_whole(world, result, tmp_path / "run")
+
+
+def test_skipped_updates_are_repeated():
+    away = "faults=[{name: crash, count: 3, start_step: 2, params: {return_after_s: 200}}]"
+    _, result = run_small("protocol.spare_steps=20", "protocol.validators=2", away)
+    assert result.completed
+    assert result.summary["skipped_steps"] > 0
+    assert result.summary["applied_updates"] == len(result.steps) - result.summary["skipped_steps"] == 8
+
+
+@pytest.mark.parametrize(("step", "made", "applied"), [(2, STEPS + 1, STEPS - 1), (STEPS - 1, STEPS, STEPS - 1)])
+def test_the_limit_holds_and_the_run_says_what_it_lacks(step, made, applied):
+    _, result = run_small(BARE, "protocol.spare_steps=1", striking(step))
+    assert (len(result.steps), result.summary["applied_updates"]) == (made, applied)
+    assert result.summary["invalid_gradients_kept"] == 0
+    [notice] = [notice for notice in result.summary["notices"] if notice.code == "lacking_updates"]
+    assert f"only {applied} of {STEPS} updates" in notice
+    assert "raise protocol.spare_steps" in notice
+
+
+def test_repeated_rounds_take_the_local_rates_of_the_lost_ones(monkeypatch, tmp_path):
+    asked, rate_factor = [], LocalSteps.rate_factor
+    monkeypatch.setattr(LocalSteps, "rate_factor", lambda self, at: asked.append(at) or rate_factor(self, at))
+    rounds = "learning.local_steps={count: 2, optimiser: {name: adamw, learning_rate: 0.01, schedule: cosine}}"
+    _, result = run_small(BARE, rounds, "learning.compression=top_k", striking(STEPS - 1))
+    assert len(result.steps) > STEPS
+    assert set(asked) == set(range(STEPS))
+    assert audit_with_head(tmp_path / "run", result).verdict == "clean"

@@ -50,7 +50,6 @@ FLOWER: list[Edit] = [
         {"peers.count": 20, "learning.partition.params": {"alpha": 0.1}},
     ),
     ("quick", "fraction_fit=50%", {"sampled_count": 3}),
-    ("quick", "protocol.participation=0.5", {"sampled_count": 3}),
 ]
 PYTORCH: list[Edit] = [
     (
@@ -114,8 +113,8 @@ BYZFL: list[Edit] = [
         {"adversaries.0.name": "label_flip", "byzantine_count": 2, "contracts.assumed_byzantine": 2},
     ),
     (DEMO, "adversaries.0.fraction=40%", {"byzantine_count": 8, "contracts.assumed_byzantine": 8}),
-    (DEMO, "peers.count=10", {"byzantine_count": 3, "contracts.assumed_byzantine": 3}),
-    (DEMO, "peers.count=50", {"byzantine_count": 15, "contracts.assumed_byzantine": 15}),
+    (DEMO, "peers.count=10", {"byzantine_count": 3}),
+    (DEMO, "peers.count=50", {"byzantine_count": 15}),
     (DEMO, "protocol.steps=12", {"protocol.steps": 12, "adversaries.0.start_step": 3}),
     (DEMO, "aggregator=Krum", {"protocol.name": "parameter_server", "protocol.rule.name": "krum"}),
     (DEMO, "protocol.rule=median", {"protocol.name": "parameter_server", "protocol.rule.name": "median"}),

@@ -6,7 +6,7 @@ traits, and a test compares these with the calls of a run.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
@@ -17,7 +17,7 @@ from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.plugins.protocols import SHIPPED, Traits, shipped_with, traits_if_valid, traits_of
 from simdfl.plugins.registry import find
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import MUST_APPLY, marked
+from simdfl.scenario.applicability import MUST_APPLY, marked, protocol_traits, replay_steps
 from simdfl.scenario.inert_keys import is_changed
 
 CHECKED = frozenset(shipped_with("is_checked"))
@@ -40,6 +40,11 @@ COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "send
 """Hooks that conceal or measure an attack; they count as the attack only if it overrides no other."""
 
 IGNORED = frozenset(dir(object)) | {"gradient", "batch_poison", "is_attacking", "coalition", "MARGIN", "parts"}
+NEEDS: tuple[tuple[str, str, Callable[[Scenario], int]], ...] = (
+    ("protocol.replay_steps", "error feedback or a local optimiser that keeps moments", replay_steps),
+    ("protocol.canary_permille", "validators, whom canaries test", lambda scenario: scenario.protocol.validators),
+)
+"""Keys of verification that are refused unless a run has what they work on: in words, and as a test."""
 
 
 def changes(attack: type[Behaviour], base: type[Behaviour]) -> frozenset[str]:
@@ -130,6 +135,12 @@ def _takes(key: str, traits: Traits) -> bool:
     return traits.uses(key) or (key == "protocol.gossip" and traits.sends == "models")
 
 
+def unless_repeated(scenario: Scenario) -> str:
+    """Return the clause that a sentence on the last step needs in a job with spare steps."""
+    can_repeat = scenario.protocol.spare_steps and protocol_traits(scenario).uses("protocol.spare_steps")
+    return ", unless lost steps are repeated" if can_repeat else ""
+
+
 def too_late(scenario: Scenario) -> Iterator[Notice]:
     """Yield a notice for each attack or fault that is to begin when the run has ended, or has no schedule."""
     steps = scenario.protocol.steps
@@ -144,7 +155,8 @@ def too_late(scenario: Scenario) -> Iterator[Notice]:
             elif group.start_step >= steps:
                 attack = f"{key}.{index} ({group.name})"
                 yield Notice(
-                    f"{attack} is to begin in step {group.start_step}, after all {steps} steps.",
+                    f"{attack} is to begin in step {group.start_step}, after all {steps} steps"
+                    f"{unless_repeated(scenario)}.",
                     "after_end",
                     f"{key}.{index}.start_step",
                 )
@@ -172,6 +184,10 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
                     cures.append("network.routing: overlay")
                 instead = f", or use {' or '.join(cures)}" if cures else ""
                 raise WithoutEffect(f"{sentence}; leave it out{instead}")
+    for key, needed, has_needed in NEEDS:
+        stating = [scenario for scenario in scenarios if is_changed(scenario, key)]
+        if stating and not any(map(has_needed, stating)):
+            raise WithoutEffect(f"{key} has no effect without {needed}; leave it out")
 
 
 def _routed(scenario: Scenario) -> Scenario:

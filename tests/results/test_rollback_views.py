@@ -31,3 +31,12 @@ def test_a_rollback_of_one_seed_puts_no_spike_into_the_mean_curve():
     sweep = simdfl.vary(JOB, {"protocol.validators": [4]}, seeds=3, workers=1)
     assert sweep.steps.dropna(subset="accuracy")["step"].nunique() > 2
     assert set(curves_of(sweep._tables, "accuracy")["step"]) == {0, 11}
+
+
+def test_seeds_that_repeat_different_numbers_of_steps_end_in_their_mean():
+    job = JOB | {"protocol": JOB["protocol"] | {"spare_steps": 30}}
+    sweep = simdfl.vary(job, {"protocol.validators": [4]}, seeds=3, workers=1)
+    runs, curve = sweep.runs[sweep.runs["run"] == "main"], curves_of(sweep._tables, "accuracy")
+    assert runs["steps"].nunique() > 1
+    assert curve["mean"].iloc[-1] == pytest.approx(100 * runs["accuracy"].mean())
+    assert (curve["step"].iloc[:-1] < runs["steps"].min() - 1).all()

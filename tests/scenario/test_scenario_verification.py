@@ -103,6 +103,8 @@ def test_a_bare_job_tolerates_just_under_a_third_of_its_peers(peers, tolerated):
         (["protocol={checks: 0, validators: 0, rollback_steps: auto}"], "protocol.rollback_steps"),
         (["contracts={absence: penalise, grace_percent: 25}"], "contracts.grace_percent"),
         (["beacon.scheme=randao", "contracts.grace_percent=25"], "contracts.grace_percent"),
+        (["protocol.replay_steps=8"], "protocol.replay_steps"),
+        (["protocol={validators: 0, canary_permille: 100}"], "protocol.canary_permille"),
         (["protocol.participation=0.5"], "protocol.participation"),
         (["protocol.name=parameter_server", "protocol.checks=all"], "protocol.checks"),
         (["protocol.name=all_reduce", "contracts.absence=pause"], "contracts.absence"),

@@ -27,8 +27,9 @@ def counts(*overrides: str) -> dict[str, int]:
 
 
 def opening(run: simdfl.Run) -> str:
-    """Return the summary from its first sentence to its first table."""
-    return " ".join(repr(run).partition("completed")[2].partition("Results")[0].split())
+    """Return the summary from the first sentence after its guarantee to its first table."""
+    text = " ".join(repr(run).partition("completed")[2].partition("Results")[0].split())
+    return text.partition("Guarantee: ")[2].partition(". ")[2]
 
 
 @pytest.mark.parametrize("protocol", ["all_reduce", "parameter_server", "gossip_sgd", "committee"])

@@ -24,8 +24,9 @@ class Payout:
 
     def after(self, record: StepRecord, counted: list[int]) -> None:
         """Value the contributions of a step that ends a reward round; suspended peers vote too."""
-        every = self._peer.job.terms.contribution_every
-        if every and (record.step + 1) % every == 0 and self._peer.index in self._peer.history.seated:
+        terms = self._peer.job.terms
+        ends_round = terms.contribution_every and (record.step + 1) % terms.contribution_every == 0
+        if ends_round and record.step < terms.steps and self._peer.index in self._peer.history.seated:
             self._peer.also(self._value(record, counted))
 
     def _value(self, record: StepRecord, counted: list[int]) -> Life:

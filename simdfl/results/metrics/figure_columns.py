@@ -143,7 +143,7 @@ OF_RUN = (
     ),
     Column(
         "update_s",
-        "that time for each applied update: above step_s if some of these steps had none, empty if all, s",
+        "that time for each applied update: above step_s if steps were skipped or undone, empty if all, s",
         label="time of an update",
         unit="s",
     ),

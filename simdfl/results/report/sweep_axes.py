@@ -163,7 +163,8 @@ def curves_of(
     steps = runs.loc[runs["completed"], [*same, "group"]].merge(steps, on=same)
     stored = tables.runs.attrs.get(ATTACK_STARTS, {})
     starts = {(run, point): int(step) for run in stored for step in stored[run] for point in stored[run][step]}
-    for group, members in steps.groupby("group", sort=False):
+    for group, of_group in steps.groupby("group", sort=False):
+        members = _with_common_end(of_group)
         ends = members.groupby("step")["finished_s"].mean()
         start = starts.get((members["run"].iloc[0], members["point"].iloc[0]), np.nan)
         attack = (start, step_start_s(ends, start)) if start <= members["step"].max() else (np.nan, np.nan)
@@ -174,6 +175,17 @@ def curves_of(
         for step, part in members[known & (is_regular | is_shared)].groupby("step"):
             rows.append((group, step, ends[step], *_shown(part, column, style), *attack))
     return pd.DataFrame(rows, columns=names).dropna(subset=["mean"])
+
+
+def _with_common_end(steps: pd.DataFrame) -> pd.DataFrame:
+    """Return the steps that all runs of a group have, and each run's last one under their mean number.
+
+    Runs that repeat lost steps differ in length, and the longest alone would pass for the group's mean.
+    """
+    last = steps.groupby(["point", "seed", "run"])["step"].transform("max")
+    is_last = steps["step"] == last
+    numbered = steps.assign(step=steps["step"].mask(is_last, round(last[is_last].mean())))
+    return numbered[is_last | (steps["step"] < last.min())]
 
 
 def draw_curves(axes: Axes, curves: pd.DataFrame, column: str, over_time: bool, row: str | None = None) -> None:

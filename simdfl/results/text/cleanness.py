@@ -45,4 +45,6 @@ def clean_sentence(tables: RunTables) -> str:
         return f"The model is not clean: it has {kept:,} invalid {'gradient' if kept == 1 else 'gradients'}."
     if why := reservation(tables):
         return f"The model has no invalid gradient, but {why}."
+    if tables.settings(tables.main).get("learning.privacy.data") == "private":  # no audit could confirm it
+        return "The model has no invalid gradient."
     return "The model is clean: it has no invalid gradient."

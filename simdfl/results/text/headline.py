@@ -175,7 +175,7 @@ def left_out_sentence(tables: RunTables) -> str:
     figures = tables.figures(tables.main)
     if not (share := figures.get("left_out_share")):
         return ""
-    updates = figures["steps"] - figures["skipped_steps"]
+    updates = figures["steps"] - figures["skipped_steps"]  # as in updates_used, undone ones count
     honest = [row for row in tables.rows(tables.main, "peers") if not row["byzantine"]]
     absent = [str(row["peer"]) for row in honest if row["updates_used"] <= NOTABLE * updates]
     said = f"The updates lack {percent(share)} of the honest gradients"

@@ -28,10 +28,16 @@ def progress_figures(world: World, step_s: float) -> Row:
 
 def applied_updates(world: World) -> int:
     """Return how many updates the result holds: the finished steps that were neither skipped nor undone."""
-    steps = world.observer.steps
-    if (truth := world.observer.truth) is not None:
-        return truth.rollbacks.updates(truth.rollbacks.result(max(steps, default=-1) + 1))
-    return len(steps.keys() - (skipped_steps(world) or set()))
+    return len(world.observer.steps.keys() - _lost_steps(world))
+
+
+def _lost_steps(world: World) -> set[int]:
+    """Return the steps that are skipped, idle or undone."""
+    lost = skipped_steps(world) or set()
+    if world.observer.truth is None or world.chain is None:
+        return lost
+    end = max(world.observer.steps, default=-1) + 1
+    return lost.union(world.chain.history.idle, world.observer.truth.rollbacks.dropped(end))
 
 
 def lacking_updates_notices(world: World, outcome: str) -> Iterator[Notice]:
@@ -60,7 +66,7 @@ def steps_per_update(world: World) -> float | None:
     """Return how many of the steps that ``step_s`` measures an update has needed; None without any update."""
     finished = sorted(world.observer.steps)
     timed = set(finished[1:] or finished)  # the first step includes the set-up
-    applied = timed - (skipped_steps(world) or set())
+    applied = timed - _lost_steps(world)
     return len(timed) / len(applied) if applied else None
 
 

@@ -27,7 +27,7 @@ def fates_in(world: World, step: int) -> Fates:
 def _fates(world: World, tally: UpdateTally, steps: Set[int]) -> Fates:
     if world.job is not None and world.chain is not None:  # here the contracts decide for all aggregators
         history = world.chain.history
-        for step in steps & history.counted.keys():
+        for step in steps & (history.counted.keys() - history.idle.keys()):
             posted = set(history.posted[step])
             tally.collected(step, posted.union(history.expected[step]), posted)
             tally.dropped(step, posted.difference(history.counted[step]))

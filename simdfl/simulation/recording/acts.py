@@ -52,7 +52,9 @@ class Acts:
     """
 
     def __init__(self, finished: Collection[int], steps: int, has_rounds: bool = True) -> None:
-        self._finished, self._steps = finished, steps
+        self._finished = finished
+        self.last_step: Callable[[], int] = lambda: steps - 1
+        """Gives the last step of the run, which a job can postpone."""
         self.has_rounds = has_rounds
         self._groups: list[Group] = []
         self._has_unfinished_step = True
@@ -62,11 +64,11 @@ class Acts:
     @property
     def present_step(self) -> int:
         """The newest step that has begun."""
-        return min(len(self._finished), self._steps - 1)
+        return min(len(self._finished), self.last_step())
 
     def step_of(self, group: Group) -> int:
         """Return the step of an act whose decision names none; peers may prepare an attack before it is due."""
-        return min(max(self.present_step, group.start_step), self._steps - 1)
+        return min(max(self.present_step, group.start_step), self.last_step())
 
     def watch(self, key: str, name: str, start_step: int, behaviours: Sequence[Behaviour]) -> None:
         """Count the acts of a group's behaviours from now on; an empty group is none."""
@@ -94,7 +96,7 @@ class Acts:
             count = len(begun[min(group.steps) :])
         else:
             count = sum(step in begun for step in group.steps)
-        return min(count, self._steps)
+        return min(count, self.last_step() + 1)
 
     def figures(self) -> Row:
         """Return ``acts``, a row for each group, and the counts of the least active attack and fault."""

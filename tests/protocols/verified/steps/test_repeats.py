@@ -70,6 +70,26 @@ def test_attackers_that_each_strike_in_the_then_last_step_postpone_the_end_each_
     assert_whole(world, result, tmp_path / "run")
 
 
+def test_figures_and_notices_count_the_repeated_steps():
+    groups = "adversaries=[{name: sign_flip, peers: [9], start_step: 6}, {name: zero, peers: [8], start_step: 8}]"
+    _, result = run_small(BARE, groups, "contracts.contribution={every: 1, permutations: 2, records: 4}")
+    ends_s = [row["first_finished_s"] for row in result.steps]
+    assert len(ends_s) == STEPS + 4
+    assert result.summary["update_s"] == pytest.approx((ends_s[-1] - ends_s[0]) / (STEPS - 1))
+    assert [group["steps"] for group in result.summary["acts"]] == [1, 1]
+    [notice] = [notice for notice in result.summary["notices"] if notice.code == "after_end"]
+    assert "unless lost steps are repeated" in notice
+    assert result.summary["updates_skipped"] == 0
+    assert sum(row["function"] == "post" for row in result.calls) <= 10 * STEPS
+
+
+def test_a_job_with_canaries_plants_and_publishes_none_in_its_repeats(tmp_path):
+    canaries = "protocol={validators: 2, canary_permille: 200}", "contracts.assumed_byzantine=2"
+    _, result = run_small(BARE, *canaries, striking(STEPS - 2))
+    assert result.summary["applied_updates"] == STEPS < len(result.steps)
+    assert audit_with_head(tmp_path / "run", result).verdict == "clean"
+
+
 def test_a_rollback_of_validators_is_repeated_too(tmp_path):
     attack = "adversaries=[{name: sign_flip, peers: [9], start_step: 19, params: {scale: 5}}]"
     world, result = run_small(*ROLLING_BACK, "protocol.steps=32", "protocol.spare_steps=32", attack)

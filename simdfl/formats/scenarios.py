@@ -35,6 +35,7 @@ def upgrade(settings: Settings) -> list[Notice]:
     differences : list of Notice
         A sentence for each setting that is not simulated as it was written.
     """
+    _add_spare_steps(settings)
     privacy = value_at(settings, ("learning", "privacy"))
     if not (settings.keys() >= SECTIONS and isinstance(privacy, dict) and {"partition", "alpha"} <= set(privacy)):
         return []
@@ -52,6 +53,14 @@ def upgrade(settings: Settings) -> list[Notice]:
     with suppress(LookupError, TypeError):  # validation reports a section that has another form
         _drop_idle_keys(settings)
     return differences
+
+
+def _add_spare_steps(settings: Settings) -> None:
+    """Let a file that was written out with every other key of ``protocol`` repeat no steps, as its run did."""
+    protocol = settings.get("protocol")
+    others = frozen()["job"]["protocol"].keys() - {"spare_steps"}
+    if settings.keys() >= SECTIONS and isinstance(protocol, dict) and protocol.keys() >= others:
+        protocol.setdefault("spare_steps", 0)
 
 
 def _drop_idle_keys(settings: Settings) -> None:

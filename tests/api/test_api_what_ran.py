@@ -208,4 +208,4 @@ def test_an_update_that_the_contracts_leave_out_is_not_used():
     made = world({"protocol.name": "verified", "beacon.group": "ideal", "protocol.steps": 12} | ATTACK)
     steps, history = made.run().steps, made.chain.history
     assert history.posted != history.counted
-    assert [row["updates_used"] for row in steps] == [len(history.counted[step]) for step in range(12)]
+    assert [row["updates_used"] for row in steps] == [len(included) for included in history.counted.values()]

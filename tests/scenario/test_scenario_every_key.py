@@ -151,6 +151,7 @@ TRIALS = {
     "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
     "protocol.verification": Trial("auto"),
+    "protocol.spare_steps": Trial(2),
     "protocol.clip_radius": Trial(100),
     "protocol.max_deviation": [Trial(20.0), Trial(1e-3)],
     "protocol.download": Trial("weights", {"learning.compression": "int8"}, all_but("scaffold", "fedbuff")),

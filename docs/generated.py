@@ -55,7 +55,7 @@ from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.protocols.node import Node
 from simdfl.results.metrics import columns
 from simdfl.results.text.plain_text import sections
-from simdfl.scenario.parsing.error_messages import schema_at
+from simdfl.scenario.keys import schema_at
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation.effects import affects

@@ -11,7 +11,7 @@ seed: 1
 protocol:
   name: verified
   steps: 120
-  arithmetic: {name: portable}  # the same bits on every machine, so anybody can audit the run
+  arithmetic: {name: prefer_portable}  # the same bits on every machine, so anybody can audit the run
 
 # Who takes part: twenty peers on like machines.
 peers:

@@ -8,7 +8,6 @@ import signal
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from copy import deepcopy
 from importlib.machinery import all_suffixes
 from pathlib import Path
 from time import perf_counter
@@ -91,19 +90,16 @@ def simulate(
     check_siblings()
     with held(signal.SIGINT):
         from simdfl.execution.scenarios import run_scenarios
-        from simdfl.execution.trial import assemble
         from simdfl.execution.twin import run_twin
-        from simdfl.scenario.advice import forewarn
-        from simdfl.scenario.from_python import given_path, given_request
+        from simdfl.scenario.from_python import given_path, given_tree
         from simdfl.scenario.load import finish
         from simdfl.scenario.review import reviewing
+        from simdfl.scenario.undercuts import forewarn
     if on_evaluation is not None and not callable(on_evaluation):
         raise UserError(f"on_evaluation: got a {type(on_evaluation).__name__}; give a function of one argument")
-    request = given_request(scenario, changes or {}, seed)
-    tree = deepcopy(request.asked)
-    wanted = None if baselines else ()
-    with reviewing(tree, assemble, wanted, request):
-        loaded = finish(tree, given_path(scenario), wanted)
+    tree = given_tree(scenario, changes or {}, seed)
+    with reviewing(tree):
+        loaded = finish(tree, given_path(scenario), None if baselines else ())
     if loaded.baselines:
         start_server()
     with held(signal.SIGINT):
@@ -114,8 +110,8 @@ def simulate(
     if twin is None and (not baselines or on_evaluation is not None):
         twin = False
     with using_cores(cores), _progress() as console:
-        with reviewing(tree, assemble, wanted, request):
-            loaded = forewarn(request, loaded, assemble, wanted, _FOREWARNED)
+        with reviewing(tree):
+            loaded = forewarn(tree, loaded, _FOREWARNED)
             results = run_scenarios(scenarios, console, None, on_evaluation)
         unverified = run_twin(scenarios, results, twin, perf_counter() - started, console)
     return Run(collect(loaded, results, perf_counter() - started, unverified), Finished(loaded, results))

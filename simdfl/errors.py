@@ -10,24 +10,12 @@ process boundary from its ``args``, and would otherwise fail with a ``TypeError`
 from __future__ import annotations
 
 import reprlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from enum import Enum
 from functools import partial
-from typing import Any, Self
+from typing import Any
 
 from simdfl.plugins.spelling import suggest
-
-
-class Removal(Enum):
-    """The value of a key that a cure removes."""
-
-    REMOVE = "remove"
-
-
-REMOVE = Removal.REMOVE
-Cure = Mapping[str, Any]
-"""New values of a scenario by dotted key, in the order in which they are applied."""
 
 
 class SimdflError(Exception):
@@ -37,23 +25,12 @@ class SimdflError(Exception):
 class UserError(SimdflError):
     """A mistake in what the user gave us; the message is the whole story (exit status 2)."""
 
-    # For simdfl.scenario.review: the edits that resolve it, the run that it concerns, and its located parts.
-    cure: Cure = {}
     run: str = ""
-    conflicts: tuple[Any, ...] = ()
-
-    def cured_by(self, cure: Cure) -> Self:
-        """Attach the edits of the scenario that resolve this mistake, and return the error."""
-        self.cure = cure
-        return self
+    """The run that it concerns, see :func:`concerning`."""
 
     def _render_traceback_(self) -> list[str]:
         """Return what a notebook shows: the sentence alone."""
         return [f"simdfl: {self}"]
-
-
-class WithoutEffect(UserError):
-    """A scenario sets a key that its protocol ignores. The message begins with that key."""
 
 
 class WrongPlace(UserError):

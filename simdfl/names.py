@@ -31,9 +31,8 @@ from simdfl.results.text.plain_text import (
     wrapped,
 )
 from simdfl.scenario.catalogue import KINDS_AT
+from simdfl.scenario.keys import GROUPS, allowed, default_at, schema_at
 from simdfl.scenario.load import SHIPPED
-from simdfl.scenario.parsing.error_messages import allowed, default_at, schema_at
-from simdfl.scenario.parsing.misplaced import GROUPS
 from simdfl.scenario.schema import json_schema
 
 

@@ -9,7 +9,7 @@ import warnings
 from collections.abc import Callable
 from pathlib import PurePath
 from tokenize import TokenError
-from typing import Literal
+from typing import Any, Literal
 
 import networkx as nx
 import numpy as np
@@ -186,9 +186,15 @@ def _graphml(text: str, name: str) -> nx.Graph:
     text = re.sub(
         r"<graphml(?![^>]*xmlns=)", '<graphml xmlns="http://graphml.graphdrawing.org/xmlns"', _xml(text)
     )
-    require(len(re.findall(r"</graph>\s*<graph[\s>]", text)) == 0, f"{name} holds several graphs; keep one")
-    graph: nx.Graph = nx.parse_graphml(text, force_multigraph=True)
-    return _with_defaults(graph)
+    reader: Any = nx.GraphMLReader(force_multigraph=True)
+    graphs: list[nx.Graph] = list(reader(string=text))
+    require(len(graphs) == 1, f"{name} holds {'several graphs; keep' if graphs else 'no graph; give'} one")
+    keys, defaults = reader.find_graphml_keys(reader.xml)
+    for key, value in defaults.items():
+        if keys[key]["for"] in ("all", None):  # networkx drops these; GraphML takes a key without "for" so too
+            for kind in ("node_default", "edge_default"):
+                graphs[0].graph[kind].setdefault(keys[key]["name"], value)
+    return _with_defaults(graphs[0])
 
 
 def _with_defaults(graph: nx.Graph) -> nx.Graph:

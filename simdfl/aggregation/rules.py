@@ -49,7 +49,7 @@ from simdfl.aggregation.subsets import (
 )
 from simdfl.aggregation.trust import AdaptiveAveraging, FLTrust, FoolsGold
 from simdfl.aggregation.weights import report
-from simdfl.errors import REMOVE, UserError
+from simdfl.errors import UserError
 from simdfl.plugins.foreign import in_our_terms
 from simdfl.plugins.registry import (
     bind,
@@ -201,7 +201,7 @@ def make_rule(
         known = ", ".join(PRE_AGGREGATORS)
         raise UserError(
             f"{where}.then: {name!r} is no pre-aggregator, nothing can follow it; remove then, or use {known}"
-        ).cured_by({f"{where}.then": REMOVE})
+        )
     if isinstance(found, (RowRule, ContextRule)):
         return found
     if is_function:
@@ -272,4 +272,4 @@ def _check_sizes(name: Any, n: int, f: int, where: str) -> None:
     most = f" or f <= {(n - c) // a}" if n >= c else ""
     raise UserError(
         f"{where}.params.f: {name} needs n > {a}f{more}, got n={n}, f={f}; use at least {a * f + c} peers{most}"
-    ).cured_by({f"{where}.params.f": (n - c) // a} if most else {})
+    )

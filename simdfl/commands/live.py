@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from simdfl.commands.common import importing
-from simdfl.errors import UserError
 from simdfl.live.requirements import require
 from simdfl.notices import Notice
 from simdfl.plugins.own_code import look_in_working_folder
@@ -21,12 +20,8 @@ def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out
         from simdfl.execution.workers import start_server
         from simdfl.scenario import load
         from simdfl.scenario.applicability import HALF_PERCENT
-        from simdfl.scenario.parsing.conflicts import in_full
         from simdfl.scenario.verification import derived_values
-    try:
-        loaded = load(scenario, overrides, seed=seed, out=out)
-    except UserError as error:
-        raise UserError(in_full(error)) from None
+    loaded = load(scenario, overrides, seed=seed, out=out)
     is_packed = loaded.scenario.beacon.threshold_percent is None
     limits = [f"beacon.threshold_percent={HALF_PERCENT}"] if is_packed else []
     if dict(derived_values(loaded.scenario)).get("protocol.replay_steps"):  # live peers replay nothing

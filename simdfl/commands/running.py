@@ -6,7 +6,6 @@ import argparse
 import sys
 import time
 from collections.abc import Callable, Mapping
-from copy import deepcopy
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -114,21 +113,13 @@ def _try_out(scenarios: Mapping[str, Scenario]) -> list[Notice]:
     return [notice for print_data in printers for notice in print_data()]
 
 
-def _assemble_main(scenarios: Mapping[str, Scenario]) -> None:
-    from simdfl.execution.trial import assemble
-
-    assemble({"main": scenarios["main"]})
-
-
 def run(arguments: argparse.Namespace) -> int:
     """Run a scenario and its baselines."""
     with importing():
-        from simdfl.commands.corrections import request_of
-        from simdfl.execution.trial import assemble
         from simdfl.scenario import schema_text, show
-        from simdfl.scenario.advice import forewarn
-        from simdfl.scenario.load import find_file, finish
+        from simdfl.scenario.load import changed_tree, find_file, finish, read_text
         from simdfl.scenario.review import reviewing
+        from simdfl.scenario.undercuts import forewarn
 
     if arguments.json_schema:
         print_file(schema_text())
@@ -136,10 +127,10 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.scenario is None:
         raise UserError("no scenario given; try: simdfl run byzantine_30pct")
     path = find_file(arguments.scenario)
-    request = request_of(arguments, path, [TRACES[trace] for trace in arguments.trace])
-    tree = deepcopy(request.asked)
-    trial = _assemble_main if arguments.no_baselines else assemble
-    with reviewing(tree, trial, request=request):
+    overrides = [*arguments.overrides, *(TRACES[trace] for trace in arguments.trace)]
+    options = {"seed": arguments.seed, "out": arguments.out, "protocol": arguments.protocol}
+    tree = changed_tree(read_text(path), path, overrides, **options)
+    with reviewing(tree):
         loaded = finish(tree, path)
     if arguments.checkpoint_every is not None and arguments.checkpoint_every < 1:
         raise UserError(f"--checkpoint-every {arguments.checkpoint_every}: must be at least 1 step")
@@ -148,9 +139,9 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.show:
         print_file(show(loaded.scenario))
         sys.stdout.flush()
-        with reviewing(tree, trial, request=request):
+        with reviewing(tree):
             notices, said = _try_out(scenarios), set[str]()
-            forewarn(request, loaded, trial, None, said)
+            forewarn(tree, loaded, said)
         for notice in notices:
             if notice.key not in said:
                 notify(notice)
@@ -177,8 +168,8 @@ def run(arguments: argparse.Namespace) -> int:
     if checkpoints is not None:
         check_cache()
         arguments.interrupted = "; the same command with --resume continues from the last checkpoint"
-    with reviewing(tree, trial, request=request):
-        loaded = forewarn(request, loaded, trial, None)
+    with reviewing(tree):
+        loaded = forewarn(tree, loaded, set())
         results = run_scenarios(scenarios, progress, checkpoints)
     wanted = False if arguments.twin is None and arguments.no_baselines else arguments.twin
     twin = run_twin(scenarios, results, wanted, time.perf_counter() - started, progress, checkpoints)

@@ -16,7 +16,7 @@ import jax.numpy as jnp
 import numpy as np
 from jax import Array, lax
 
-from simdfl.errors import REMOVE, UserError
+from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
 from simdfl.learning.loaders.image_arrays import MOST_CHANNELS
 from simdfl.learning.own_augmentation import KEY, checked_function
@@ -170,12 +170,12 @@ def _require_images(name: str, data: Dataset) -> None:
         raise UserError(
             f"{KEY}: {name} needs images, and the samples have the shape {data.input_shape}; give them as "
             "(height, width, channels), name a function of your own, or remove this key"
-        ).cured_by({KEY: REMOVE})
+        )
     if len(data.target_shape) > 1:
         raise UserError(
             f"{KEY}: {name} would move an image away from its target, which has the shape {data.target_shape}; "
             "name a function of your own that moves no pixel, or remove this key"
-        ).cured_by({KEY: REMOVE})
+        )
 
 
 def _check_sizes(made: CropFlip, data: Dataset) -> None:

@@ -40,7 +40,7 @@ def refuse_torch_optimiser(where: str, thing: Any) -> None:
     name, remark = OPTIMISERS[kind.__name__]
     if thing is not kind:  # the name alone would drop what the object holds
         raise UserError(f"{refusal}; use {name}, and give it this one's learning rate and options ({remark})")
-    raise UserError(f"{refusal}; use {name} ({remark})").cured_by({f"{where}.name": name})
+    raise UserError(f"{refusal}; use {name} ({remark})")
 
 
 def refuse_torch_loss(where: str, thing: Any) -> None:
@@ -56,4 +56,4 @@ def refuse_torch_loss(where: str, thing: Any) -> None:
         raise UserError(f"{refusal}; write it as a function (outputs, targets) with jax.numpy")
     if not hasattr(thing, "__name__"):
         raise UserError(f"{refusal}; use {LOSSES[given]}, and give it this one's weights and options as params")
-    raise UserError(f"{refusal}; use {LOSSES[given]}").cured_by({f"{where}.name": LOSSES[given]})
+    raise UserError(f"{refusal}; use {LOSSES[given]}")

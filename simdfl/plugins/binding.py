@@ -13,13 +13,13 @@ from typing import Any, TypeVar
 
 from pydantic import PydanticUserError, TypeAdapter, ValidationError
 
-from simdfl.errors import REMOVE, UserError, nearest, place_of
+from simdfl.errors import UserError, nearest, place_of
 from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.quantities import QuantityError
 from simdfl.inputs.sequences import as_lists
 from simdfl.inputs.typed_values import read_typed, schema_of
 from simdfl.plugins.references import Reference, plain
-from simdfl.plugins.spelling import match, suggest
+from simdfl.plugins.spelling import match
 
 T = TypeVar("T")
 DATA_FILES = ("file", "test_file")
@@ -120,10 +120,7 @@ def read_parameters(
             raise UserError(f"{where}: {written!r} means {key!r}, which is given too; keep one")
         if key not in offered:
             listed = f"known parameters: {', '.join(offered)}" if offered else "there are none"
-            cure = {f"{where}.{written}": REMOVE}
-            if (meant := suggest(key, offered)) and meant not in params:
-                cure[f"{where}.{meant}"] = value
-            raise UserError(f"{where}: unknown parameter {key!r}{nearest(key, offered)}; {listed}").cured_by(cure)
+            raise UserError(f"{where}: unknown parameter {key!r}{nearest(key, offered)}; {listed}")
         values[key] = _value(f"{where}.{key}", value, offered[key])
     return values
 

@@ -58,16 +58,16 @@ class Committee(Node):
         """Refuse what the contract cannot hold, and scores that would void a privacy guarantee."""
         n = scenario.peers.count
         seats = scenario.protocol.validators
-        for key, is_right, need, value in (
-            ("peers.count", 2 <= n <= MOST_PEERS, f"2 to {MOST_PEERS} peers", min(max(n, 2), MOST_PEERS)),
-            ("protocol.validators", 1 <= seats <= n // 2, f"1 to {n // 2} members among {n} peers", n // 2),
-            ("protocol.params.share", 0 < self.share <= 1, "a share above 0 and at most 1", 0.6),
-            ("protocol.params.tolerance", 1e-9 <= self.tolerance < inf, "a finite tolerance above 0", 0.1),
-            ("protocol.params.samples", self.samples >= 1, "at least 1 sample", 128),
-            ("learning.privacy.dp", not scenario.learning.privacy.dp, "null, as scores have no noise", None),
+        for key, is_right, need in (
+            ("peers.count", 2 <= n <= MOST_PEERS, f"2 to {MOST_PEERS} peers"),
+            ("protocol.validators", 1 <= seats <= n // 2, f"1 to {n // 2} members among {n} peers"),
+            ("protocol.params.share", 0 < self.share <= 1, "a share above 0 and at most 1"),
+            ("protocol.params.tolerance", 1e-9 <= self.tolerance < inf, "a finite tolerance above 0"),
+            ("protocol.params.samples", self.samples >= 1, "at least 1 sample"),
+            ("learning.privacy.dp", not scenario.learning.privacy.dp, "null, as scores have no noise"),
         ):
             if not is_right:
-                raise UserError(f"{key}: a committee needs {need}").cured_by({key: value})
+                raise UserError(f"{key}: a committee needs {need}")
 
     def evaluated_samples(self, scenario: Any) -> int:
         """Return the samples that a member evaluates: for each update, and for none."""

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 import networkx as nx
 import numpy as np
 
-from simdfl.errors import REMOVE, UserError
+from simdfl.errors import UserError
 from simdfl.rng import Rng
 from simdfl.support.memo import Memo
 from topologies.plans import PLAN, MixingPlan
@@ -247,7 +247,7 @@ def make_partners(name: str, overlay: nx.Graph, degree: int = 1, rng: Rng | None
             raise UserError(
                 f"protocol.gossip.partners: is {name}, but the topology already says whom each peer hears in "
                 "each step; remove it"
-            ).cured_by({"protocol.gossip.partners": REMOVE})
+            )
         return Planned(overlay.graph[PLAN])
     overlay, rng = overlay.graph.get("arcs", overlay), rng or Rng(0)
     if name in WITH_DEGREE:

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import NamedFile, as_written, map_texts
-from simdfl.plugins.references import Reference, name_objects
+from simdfl.plugins.references import name_objects
 from simdfl.plugins.spelling import match
 from simdfl.scenario.load import Loaded, find_file, finish, read_text
 from simdfl.scenario.parsing.locate import Origin, Tree, read_tree
-from simdfl.scenario.parsing.overrides import AFTER_ALL_LINES, Change, apply, flatten, option
-from simdfl.scenario.parsing.requests import Request, Settings
+from simdfl.scenario.parsing.overrides import AFTER_ALL_LINES, apply, flatten, option
 from simdfl.scenario.sweeps.points import Plan, make_plan
 from simdfl.scenario.sweeps.sweep_file import check_sweep
 
@@ -54,33 +51,10 @@ def given_path(scenario: Given) -> str | Path:
 
 def given_tree(scenario: Given, changes: Mapping[str, Any], seed: int | None) -> Tree:
     """Return the unchecked data of a scenario with its changes."""
-    return given_request(scenario, changes, seed).asked
-
-
-def given_request(scenario: Given, changes: Mapping[str, Any], seed: int | None) -> Request:
-    """Return what a call asks for."""
-    unchanged = _read(scenario)
-    asked = deepcopy(unchanged)
-    apply(asked, list(flatten((), _checked(changes, "changes"), CHANGES)))
-    if seed is not None:
-        for tree in (unchanged, asked):
-            apply(tree, [option("seed", "seed", seed)])
-    return Request(unchanged, asked, _as_changes, _as_argument)
-
-
-def _as_changes(key: str, value: Any) -> list[Change]:
-    return list(flatten((), {key: value}, CHANGES))
-
-
-def _as_argument(settings: Settings) -> str:
-    """Return settings as Python; an object of the user's stands as an ellipsis."""
-
-    def shown(text: str) -> Any:
-        if isinstance(text, NamedFile):
-            return as_written(text)
-        return ... if isinstance(text, Reference) else text
-
-    return f"changes={map_texts(dict(settings), shown)!r}".replace(": Ellipsis", ": ...")
+    tree = _read(scenario)
+    apply(tree, list(flatten((), _checked(changes, "changes"), CHANGES)))
+    apply(tree, [] if seed is None else [option("seed", "seed", seed)])
+    return tree
 
 
 def _read(scenario: Given) -> Tree:

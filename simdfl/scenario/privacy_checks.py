@@ -7,7 +7,6 @@ from simdfl.scenario.fields import mistake
 from simdfl.scenario.sections import Privacy, Protocol
 
 DP = ("learning", "privacy", "dp")
-LOCAL_NOISE = {"learning.privacy.dp.noise": "local"}
 NOT_WITH_CHECKS = (
     "validators recompute updates, so they would convict a peer for secret noise or else see its samples and "
     "noise, and no ε would hold; use a protocol without them, such as parameter_server"
@@ -20,23 +19,18 @@ def check_privacy(privacy: Privacy, protocol: Protocol) -> None:
     if privacy.dp is None:
         return
     if traits.is_checked:
-        raise mistake(f"in {protocol.name!r}, {NOT_WITH_CHECKS}", DP, cure={"protocol.name": "parameter_server"})
+        raise mistake(f"in {protocol.name!r}, {NOT_WITH_CHECKS}", DP)
     if privacy.data == "public":
-        raise mistake(
-            "protects nothing where all peers hold all samples; set learning.privacy.data: private",
-            DP,
-            cure={"learning.privacy.data": "private"},
-        )
+        raise mistake("protects nothing where all peers hold all samples; set learning.privacy.data: private", DP)
     if privacy.dp.noise == "local":
         return
     if protocol.name in SHIPPED and not traits.adds_central_noise:  # an own one is checked once it is imported
-        raise mistake(why_no_central_noise(protocol.name, traits), (*DP, "noise"), cure=LOCAL_NOISE)
+        raise mistake(why_no_central_noise(protocol.name, traits), (*DP, "noise"))
     if protocol.rule.name != "mean":
         raise mistake(
             f"central noise is scaled to the mean, and {protocol.rule.name!r} has another sensitivity; use "
             "protocol.rule: mean, or noise: local",
             (*DP, "noise"),
-            cure=LOCAL_NOISE,
         )
 
 

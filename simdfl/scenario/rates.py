@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from simdfl.errors import Cure
 from simdfl.notices import Notice
 from simdfl.plugins.registry import is_own
 from simdfl.scenario.schema import Scenario
@@ -28,8 +27,8 @@ def optimisers_of(scenario: Scenario) -> dict[str, Any]:
     return ({LOCAL: rounds.optimiser} if rounds else {}) | {OUTER: scenario.learning.optimiser}
 
 
-def unusable_rates(scenario: Scenario) -> Iterator[tuple[Notice, Cure]]:
-    """Yield a notice for each rate that does not suit its optimiser, with the settings that do."""
+def unusable_rates(scenario: Scenario) -> Iterator[Notice]:
+    """Yield a notice for each rate that does not suit its optimiser, with one that does."""
     for key, optimiser in optimisers_of(scenario).items():
         rate, rate_key = _peak_rate(optimiser), f"{key}.learning_rate"
         applies_rounds = key == OUTER and scenario.learning.local_steps is not None
@@ -39,17 +38,16 @@ def unusable_rates(scenario: Scenario) -> Iterator[tuple[Notice, Cure]]:
             usual = ADAPTIVE_SERVER_RATE if applies_rounds else ADAM_RATE
             if rate > MOST_ADAPTIVE_SERVER_RATE if applies_rounds else rate >= SGD_RATE:
                 sentence = f"{stated}, and {optimiser.name} moves each weight about that far; {usual:g} is usual."
-                yield Notice(sentence, "unusable_rate", rate_key), {rate_key: usual}
+                yield Notice(sentence, "unusable_rate", rate_key)
         elif applies_rounds and 0 < rate < LEAST_SERVER_RATE and (is_default or not is_own(optimiser.name)):
             sentence = (
                 f"{stated}, which shrinks each round's update: with local steps, {OUTER} is the outer "
                 f"optimiser, and peers train with {LOCAL}. FedAvg is {OUTER}: {{name: sgd, learning_rate: 1}}."
             )
-            cure = {OUTER: {"name": "sgd", "learning_rate": 1.0}}
             if is_default:
-                yield Notice(sentence, "default_outer_rate", rate_key), cure
+                yield Notice(sentence, "default_outer_rate", rate_key)
             else:
-                yield Notice(sentence, "unusable_rate", rate_key), cure
+                yield Notice(sentence, "unusable_rate", rate_key)
 
 
 def _peak_rate(optimiser: Any) -> float:

@@ -11,7 +11,6 @@ from typing import Annotated, Any
 from pydantic import Field, model_validator
 from pydantic.json_schema import GenerateJsonSchema
 
-from simdfl.errors import Cure
 from simdfl.limits import COMPLETE_PEERS, COUNTS
 from simdfl.plugins.protocols import known_traits, traits_if_valid
 from simdfl.plugins.references import references_in
@@ -151,7 +150,6 @@ def check_limits(scenario: Scenario) -> None:
         raise mistake(
             f"the topology complete has a limit of {COMPLETE_PEERS:_} peers; use random_regular",
             ("topology", "name"),
-            cure={"topology.name": "random_regular"},
         )
 
 
@@ -175,7 +173,6 @@ def check_voters(scenario: Scenario) -> None:
             f"got {n}; allowed is a whole number of at least {FEWEST_VOTERS} in {name!r}, whose peers vote; for "
             "fewer, use protocol.name: parameter_server",
             ("peers", "count"),
-            cure={"protocol.name": "parameter_server"},
         )
 
 
@@ -199,9 +196,7 @@ def _check_group(group: PeerGroup, where: Path, n: int, named: list[int]) -> Non
     """Check one group; `named` holds the peers that earlier groups name."""
     if group.fraction and group.size(n) == 0:
         raise mistake(
-            f"{group.fraction} is no peer at all (b=0 of n={n}); use at least {1 / n:.4g}",
-            (*where, "fraction"),
-            cure={f"{where[0]}.{where[1]}.fraction": _share(1, n)},
+            f"{group.fraction} is no peer at all (b=0 of n={n}); use at least {1 / n:.4g}", (*where, "fraction")
         )
     for position, peer in enumerate(group.peers or ()):
         if peer >= n:
@@ -229,11 +224,9 @@ def check_majority(scenario: Scenario) -> None:
     group = scenario.adversaries[0]
     where = ("adversaries", 0, group.size_key)
     if group.fraction is None:
-        fewer = {f"adversaries.0.{group.size_key}": most if group.peers is None else list(group.peers[:most])}
-        raise mistake(f"{b} {leaves}; use at most {most}", where, ("peers", "count"), cure=fewer)
+        raise mistake(f"{b} {leaves}; use at most {most}", where, ("peers", "count"))
     share = _share(most, n)
-    cure = {"adversaries.0.fraction": share}
-    raise mistake(f"{group.fraction:g} {leaves}; use at most {share:g}", where, ("peers", "count"), cure=cure)
+    raise mistake(f"{group.fraction:g} {leaves}; use at most {share:g}", where, ("peers", "count"))
 
 
 def _share(count: int, n: int) -> float:
@@ -255,7 +248,6 @@ def check_turns(scenario: Scenario) -> None:
                 f"the last step is {steps - 1}, got {turn.step}; use an earlier one",
                 (*where, "step"),
                 ("protocol", "steps"),
-                cure={f"turns.{index}.step": steps - 1},
             )
     repeated = first_repeated([turn.peer for turn in scenario.turns])
     if repeated is not None:
@@ -272,7 +264,6 @@ def check_sizes(scenario: Scenario) -> None:
             f"lower validators to {(n - 1) // 2} or use more peers",
             ("protocol", "validators"),
             ("peers", "count"),
-            cure={"protocol.validators": (n - 1) // 2},
         )
 
 
@@ -285,7 +276,6 @@ def check_assumption(scenario: Scenario) -> None:
             f"{b} Byzantine peers could be half of the contributors (n={n}, validators={m}); use at most {most}",
             ("contracts", "assumed_byzantine"),
             ("peers", "count"),
-            cure={"contracts.assumed_byzantine": most},
         )
 
 
@@ -301,7 +291,6 @@ def check_membership(scenario: Scenario) -> None:
                 "joining late needs a probation; set contracts.probation_steps to at least 1",
                 ("membership", index),
                 ("contracts", "probation_steps"),
-                cure={"contracts.probation_steps": 1},
             )
 
 
@@ -316,17 +305,10 @@ def check_degree(scenario: Scenario) -> None:
     if not uses_overlay(scenario):
         return
     if not 2 <= degree < n:
-        nearest = {"topology.params.degree": max(2, min(degree, n - 1))}
-        cure: Cure = nearest if n > 2 else {"topology": {"name": "complete"}}
-        raise mistake(
-            f"{n} peers cannot have {degree} neighbours each; use a degree from 2 to {n - 1}", *paths, cure=cure
-        )
+        cure = f"a degree from 2 to {n - 1}" if n > 2 else "topology: complete"
+        raise mistake(f"{n} peers cannot have {degree} neighbours each; use {cure}", *paths)
     if n * degree % 2:
-        raise mistake(
-            f"{n} peers with {degree} neighbours each make half a link; make one of them even",
-            *paths,
-            cure={"topology.params.degree": degree + 1},
-        )
+        raise mistake(f"{n} peers with {degree} neighbours each make half a link; make one of them even", *paths)
 
 
 def scenario_digest(scenario: Scenario) -> str:

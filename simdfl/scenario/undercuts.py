@@ -1,4 +1,4 @@
-"""Changes to a scenario that will not do what they seem to say, and the settings that make them do it.
+"""Changes to a scenario that will not do what they seem to say.
 
 A change is what an option, an argument or a sweep sets on top of a scenario. Each check here begins from such a
 key, so a scenario that runs as it is written gets no word.
@@ -6,21 +6,22 @@ key, so a scenario that runs as it is written gets no word.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import permutations
 from typing import Any
 
-from simdfl.errors import REMOVE, Cure
+from simdfl.errors import on_one_line
 from simdfl.notices import Notice
 from simdfl.plugins.registry import is_own
 from simdfl.scenario.applicability import is_routed, is_within, protocol_traits
 from simdfl.scenario.fields import Path
 from simdfl.scenario.inert_keys import inert_keys, protocol_for
-from simdfl.scenario.parsing.conflicts import path_of
-from simdfl.scenario.parsing.idioms import LOCAL_TRAINING, is_number
-from simdfl.scenario.parsing.locate import Tree
+from simdfl.scenario.keys import is_number
+from simdfl.scenario.load import Loaded
+from simdfl.scenario.parsing.locate import Tree, path_of
 from simdfl.scenario.parsing.yaml_text import inline
 from simdfl.scenario.rates import LOCAL, OUTER, unusable_rates
 from simdfl.scenario.schema import Scenario
@@ -54,15 +55,14 @@ class Undercut:
     ----------
     key : str
         The key that stands in its way.
-    cure : mapping
-        Settings that would help; they are tried before they are advised.
+    sentence : str
+        The note, with its cure.
     is_pin : bool
         Whether the cause is a value of the scenario, on which a run has no notice of its own.
     """
 
     key: str
     sentence: str
-    cure: Cure = field(default_factory=dict)
     is_pin: bool = False
 
     @property
@@ -112,6 +112,20 @@ def undercuts(tree: Tree, scenario: Scenario) -> list[Undercut]:
     return [undercut for check in checks for undercut in check(edited)]
 
 
+def forewarn(tree: Tree, loaded: Loaded, said: set[str]) -> Loaded:
+    """Print why the changes will not do what they seem to say; return the run with its notices.
+
+    These are no Python warnings, as a program that turns warnings into errors must go on running. Nothing is
+    printed on the keys in `said`, and those of the printed notes are added to it.
+    """
+    found = undercuts(tree, loaded.scenario)
+    for one in found:
+        if one.key not in said:
+            print(f"simdfl: note: {on_one_line(one.sentence)}", file=sys.stderr, flush=True)
+    said.update(one.key for one in found)
+    return replace(loaded, notices=(*loaded.notices, *(one.notice for one in found if one.is_pin)))
+
+
 def _overridden(edited: Edited) -> Iterator[Undercut]:
     for key, others in OVERRIDDEN_BY.items():
         is_new = edited.written(key) not in (None, edited.former(key))
@@ -126,16 +140,7 @@ def _overridden(edited: Edited) -> Iterator[Undercut]:
                 f"The scenario states {values}, which overrides what follows from the new {key}; "
                 f"change or remove {listed(pins)} too."
             )
-            cure = {pin: _following(edited, key, pin) for pin in pins}
-            yield Undercut(" ".join(pins), sentence, cure, is_pin=True)
-
-
-def _following(edited: Edited, key: str, pin: str) -> Any:
-    """Return the value with which `pin` follows `key`: work grows with the parameters, and all else is unset."""
-    former = edited.former(key)
-    if key != "learning.nominal_parameters" or not is_number(former) or former <= 0:
-        return REMOVE
-    return float(f"{edited.written(pin) * edited.written(key) / former:.4g}")
+            yield Undercut(" ".join(pins), sentence, is_pin=True)
 
 
 def _is_used(edited: Edited, key: str) -> bool:
@@ -165,15 +170,11 @@ def _too_many_attackers(edited: Edited) -> Iterator[Undercut]:
     for name, bound in bounds.items():
         if type(bound) is not int or attackers <= bound or edited.changes(name):
             continue
-        cure = {name: attackers}
-        most_validators = scenario.peers.count - 2 * attackers - 1
-        if name == key and 0 < most_validators < scenario.validators:
-            cure["protocol.validators"] = most_validators
         sentence = (
             f"{attackers} of {scenario.peers.count} peers attack, but the defence is set for {bound} ({name}), "
-            "so it guarantees nothing."
+            f"so it guarantees nothing; raise that to {attackers}."
         )
-        yield Undercut(name, sentence, cure, is_pin=edited.pins(name))
+        yield Undercut(name, sentence, is_pin=edited.pins(name))
 
 
 def _rule_bounds(scenario: Scenario) -> Iterator[str]:
@@ -192,9 +193,9 @@ def _after_the_end(edited: Edited) -> Iterator[Undercut]:
     for key, step in _planned_steps(edited.scenario):
         if step < steps or not edited.changes("protocol.steps", key):
             continue
-        # A quarter of the run then shows the state before it.
-        cure = {"protocol.steps": 2 * step} if edited.changes(key) else {key: max(1, steps // 4)}
-        yield Undercut(key, f"{key} is {step}, which a run of {steps} steps never reaches.", cure)
+        yield Undercut(
+            key, f"{key} is {step}, which a run of {steps} steps never reaches; lower it, or add steps."
+        )
 
 
 def _planned_steps(scenario: Scenario) -> Iterator[tuple[str, int]]:
@@ -218,25 +219,17 @@ def _schedule_cut_off(edited: Edited) -> Iterator[Undercut]:
         if not edited.pins(key) or not marks or any(type(mark) is not int for mark in marks):
             continue
         if max(marks) >= steps:
-            earlier = [max(1, mark * steps // (2 * max(marks))) for mark in marks]
-            cure = {key: sorted(set(earlier)) if isinstance(planned, list) else earlier[0]}
             sentence = f"The scenario states {key}: {inline(planned)}, but the run ends after {steps} steps."
-            yield Undercut(key, sentence, cure, is_pin=True)
+            yield Undercut(key, sentence, is_pin=True)
 
 
 def _unusable_rates(edited: Edited) -> Iterator[Undercut]:
     """Yield where a changed optimiser, or new local steps, meet a rate that was chosen for another use."""
     has_new_rounds = edited.tree.is_change(("learning", "local_steps"))
-    for notice, cure in unusable_rates(edited.scenario):
+    for notice in unusable_rates(edited.scenario):
         has_new_use = has_new_rounds or edited.changes(notice.key.replace("learning_rate", "name"))
-        if not has_new_use or edited.changes(notice.key):
-            continue
-        given = edited.written(LOCAL) or {}
-        if OUTER in cure and "name" not in given:  # the peers go on training as the scenario did
-            trainer = edited.written(OUTER) or LOCAL_TRAINING["learning.local_steps"]["optimiser"]
-            outer = edited.scenario.learning.optimiser
-            cure = {LOCAL: {"name": outer.name, "learning_rate": outer.learning_rate} | trainer | given, **cure}
-        yield Undercut(notice.key, notice, cure, is_pin=edited.pins(notice.key))
+        if has_new_use and not edited.changes(notice.key):
+            yield Undercut(notice.key, notice, is_pin=edited.pins(notice.key))
 
 
 def _outer_for_local(edited: Edited) -> Iterator[Undercut]:
@@ -244,15 +237,11 @@ def _outer_for_local(edited: Edited) -> Iterator[Undercut]:
     rounds, outer = edited.scenario.learning.local_steps, edited.scenario.learning.optimiser
     if rounds is None or not edited.pins(LOCAL) or not edited.changes(OUTER) or outer.name.startswith("fed"):
         return
-    changed = {key: value for key, value in edited.written(OUTER).items() if edited.changes(f"{OUTER}.{key}")}
-    cure: dict[str, Any] = {f"{LOCAL}.{key}": value for key, value in changed.items()}
-    if "name" in changed and "params" not in changed:
-        cure[f"{LOCAL}.params"] = REMOVE
     sentence = (
         f"With local steps, {OUTER} only applies each round's update; the peers still train with {LOCAL} "
-        f"({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g})."
+        f"({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}); change that one."
     )
-    yield Undercut(LOCAL, sentence, cure | {OUTER: LOCAL_TRAINING[OUTER]})
+    yield Undercut(LOCAL, sentence)
 
 
 def _one_direction(edited: Edited) -> Iterator[Undercut]:
@@ -262,7 +251,7 @@ def _one_direction(edited: Edited) -> Iterator[Undercut]:
         was_symmetric = edited.pins(other) and edited.former(key) == kept
         if was_symmetric and is_number(new) and is_number(kept) and new > kept:
             sentence = f"The scenario states {other}: {inline(kept)}, which still limits what peers exchange."
-            yield Undercut(other, sentence, {other: new}, is_pin=True)
+            yield Undercut(other, sentence, is_pin=True)
 
 
 def _unrouted_graph(edited: Edited) -> Iterator[Undercut]:
@@ -277,7 +266,7 @@ def _unrouted_graph(edited: Edited) -> Iterator[Undercut]:
             f"In {scenario.protocol.name!r}, gradients go directly between all pairs of peers, whatever the "
             "topology is; with network.routing: overlay they follow its links."
         )
-        yield Undercut("network.routing", sentence, {"network.routing": "overlay"})
+        yield Undercut("network.routing", sentence)
 
 
 def _jitter_as_time(edited: Edited) -> Iterator[Undercut]:
@@ -287,14 +276,14 @@ def _jitter_as_time(edited: Edited) -> Iterator[Undercut]:
             f"network.jitter is a factor: {factor:g} times the jitter of the latency table. For {factor:g} ms, "
             "use network.jitter_ms."
         )
-        yield Undercut("network.jitter", sentence, {"network.jitter": REMOVE, "network.jitter_ms": factor})
+        yield Undercut("network.jitter", sentence)
 
 
 def _ether_as_wei(edited: Edited) -> Iterator[Undercut]:
     for key in ("contracts.deposit_wei", "contracts.reward_wei"):
         amount = edited.written(key)
         if edited.changes(key) and is_number(amount) and 0 < amount < FEWEST_WEI:
-            yield Undercut(key, f"{key} is {amount:g} wei, and 1 ETH is 1e18 wei.", {key: f"{amount} ETH"})
+            yield Undercut(key, f"{key} is {amount:g} wei, and 1 ETH is 1e18 wei; add the unit ETH for that.")
 
 
 def _without_effect(edited: Edited) -> Iterator[Undercut]:
@@ -305,16 +294,9 @@ def _without_effect(edited: Edited) -> Iterator[Undercut]:
         is_overridden = _is_used(edited, key) and any(map(edited.pins, OVERRIDDEN_BY.get(key, ())))
         if not edited.changes(key) or is_overridden or (is_told and is_within(key, ["topology"])):
             continue
-        yield Undercut(key, f"{key} has no effect {words}.", _giving_effect(edited, key))
-
-
-def _giving_effect(edited: Edited, key: str) -> Cure:
-    if _is_used(edited, key) or edited.changes("protocol.name"):
-        return {}
-    if is_within(key, ["topology"]):
-        return {"protocol.name": "gossip_sgd", "protocol.participation": REMOVE, "protocol.rule": REMOVE}
-    user = protocol_for(key)
-    return {"protocol.name": user} if user else {}
+        user = "gossip_sgd" if is_within(key, ["topology"]) else protocol_for(key)
+        cure = f"; it acts under protocol.name: {user}" if user and not _is_used(edited, key) else ""
+        yield Undercut(key, f"{key} has no effect {words}{cure}.")
 
 
 Check = Callable[[Edited], Iterator[Undercut]]

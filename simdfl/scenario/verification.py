@@ -12,7 +12,6 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from simdfl.errors import REMOVE
 from simdfl.plugins.protocols import known_traits
 from simdfl.scenario.applicability import DERIVED, can_convict, marked, needs_evidence, obstacle_to_pausing
 from simdfl.scenario.fields import default_of, mistake
@@ -92,7 +91,6 @@ def check_checkers(scenario: Any) -> None:
     raise mistake(
         f"checkers {why}; use {instead}, or leave protocol.checks out, and validators check a sample",
         ("protocol", "checks"),
-        cure={"protocol.checks": REMOVE},
     )
 
 
@@ -104,7 +102,6 @@ def check_rollbacks(scenario: Any) -> None:
             "nobody is convicted without protocol.validators and protocol.checks; state one of them, or leave "
             "this out",
             ("protocol", "rollback_steps"),
-            cure={"protocol.rollback_steps": REMOVE},
         )
 
 
@@ -116,7 +113,6 @@ def check_grace(scenario: Any) -> None:
         raise mistake(
             f"a grace needs a job that pauses, and {why}; use {instead}, or leave the grace out",
             ("contracts", "grace_percent"),
-            cure={"contracts.grace_percent": REMOVE},
         )
 
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from adversaries import ADVERSARIES, FAULTS
-from simdfl.errors import UserError, WithoutEffect
+from simdfl.errors import UserError
 from simdfl.notices import Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.plugins.protocols import SHIPPED, Traits, shipped_with, traits_if_valid, traits_of
@@ -183,11 +183,11 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
                 if sentence not in dict(without_effect(_routed(scenario))):
                     cures.append("network.routing: overlay")
                 instead = f", or use {' or '.join(cures)}" if cures else ""
-                raise WithoutEffect(f"{sentence}; leave it out{instead}")
+                raise UserError(f"{sentence}; leave it out{instead}")
     for key, needed, has_needed in NEEDS:
         stating = [scenario for scenario in scenarios if is_changed(scenario, key)]
         if stating and not any(map(has_needed, stating)):
-            raise WithoutEffect(f"{key} has no effect without {needed}; leave it out")
+            raise UserError(f"{key} has no effect without {needed}; leave it out")
 
 
 def _routed(scenario: Scenario) -> Scenario:

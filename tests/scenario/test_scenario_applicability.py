@@ -13,7 +13,7 @@ from simdfl.scenario.catalogue import KINDS_AT
 from simdfl.scenario.fields import Registered, Section
 from simdfl.scenario.inert_keys import inert_keys
 from simdfl.scenario.manifest_settings import declare, deviations
-from simdfl.scenario.parsing.files import FILE_KEYS
+from simdfl.scenario.resolve.files import FILE_KEYS
 
 FIELDS = fields_by_key(Scenario)
 

@@ -24,7 +24,7 @@ from simdfl.protocols.node import Compiled, Node
 from simdfl.scenario import json_schema
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.from_python import load_given
-from simdfl.scenario.parsing.error_messages import schema_at
+from simdfl.scenario.keys import schema_at
 from simdfl.simulation import build
 from simdfl.simulation.setups.baseline import AllReduce
 from simdfl.simulation.setups.verified import manifest

@@ -31,7 +31,7 @@ def scenario_of(base, changes):
 
 
 def doubts(scenario):
-    notices = [*(notice for notice, _ in unusable_rates(scenario)), *early_ends(scenario)]
+    notices = [*unusable_rates(scenario), *early_ends(scenario)]
     return [(notice.code, notice.key) for notice in notices]
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from simdfl.inputs.named_files import Found, NamedFile, files_in, renamed
 from simdfl.plugins.references import Reference
 from simdfl.scenario import Scenario
-from simdfl.scenario.parsing.peer_count import graph_options
+from simdfl.scenario.resolve.peer_count import graph_options
 
 NAME = "topology.json"
 

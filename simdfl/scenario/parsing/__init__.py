@@ -1,16 +1,11 @@
-"""The stages from what a user typed to values that the schema can check; ``scenario.load`` calls them.
+"""The first stage: from what a user typed to one tree of plain values, each with its origin.
 
-* ``yaml_text``, ``locate``: the YAML dialect, and the file and line of each value
-* ``overrides``: ``--set`` and the changes of baselines
+It opens no file and imports none of the user's code.
+
+* ``yaml_text``, ``locate``: the YAML dialect, and the tree with the file and line of each value
+* ``overrides``: ``--set``, and the changes of baselines and sweeps
+* ``torch_objects``: the settings that an optimiser, a scheduler or a loss of torch brings along
 * ``normalise``: units, spellings and short forms in their canonical form
-* ``foreign_names``: other libraries' names
-* ``recipes``: torch's optimisers, schedulers and losses as plain settings
-* ``files``, ``site_files``: files that a scenario names
-* ``peer_count``, ``regression_rate``, ``fallbacks``: defaults that follow from other settings
-* ``error_messages``: the sentence for a value that the schema refuses
-* ``conflicts``, ``misplaced``, ``edits``: refusals as data, cures for what belongs elsewhere, and their edits
-* ``idioms``: other tools' words for our keys
-* ``requests``: a command or call with its changes, and the changes that ask for a corrected scenario
 
-It may import its parent's modules, and what these may; of the packages beside it, only ``sections``.
+It may import its parent's modules, and what these may, but no package beside it.
 """

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Any
@@ -18,6 +18,9 @@ from simdfl.scenario.parsing.yaml_text import NotInDialectError, compose, scalar
 
 FIRST_LINE = 1
 
+Mistakes = list[tuple[Path, str]]
+"""Keys, each with what is wrong there."""
+
 
 def dotted(path: Sequence[str | int]) -> str:
     """Write a path as on the command line.
@@ -26,6 +29,23 @@ def dotted(path: Sequence[str | int]) -> str:
     'adversaries.0.fraction'
     """
     return ".".join(str(part) for part in path)
+
+
+def path_of(key: str) -> Path:
+    """Return the parts of a dotted key.
+
+    >>> path_of("adversaries.0.name")
+    ('adversaries', 0, 'name')
+    """
+    return tuple(int(part) if part.isdecimal() and len(part) < 10 else part for part in key.split("."))
+
+
+def paths_in(path: Path, value: Any) -> Iterator[Path]:
+    """Yield the path of a value, and those of everything in it."""
+    yield path
+    inside = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for key, part in inside:
+        yield from paths_in((*path, key), part)
 
 
 @dataclass(frozen=True)
@@ -99,9 +119,9 @@ class Tree:
         origin, root = self.origin(path), self.origin(())
         return (origin.writer, origin.prefix) != (root.writer, root.prefix)
 
-    def forget(self, path: Path) -> None:
-        """Drop the origins of `path` and of everything below it."""
-        self.origins = {key: value for key, value in self.origins.items() if key[: len(path)] != path}
+    def forget(self, path: Path, value: Any) -> dict[Path, Origin]:
+        """Drop the origins of the `value` that stood at `path` and of everything in it, and return them."""
+        return {part: self.origins.pop(part) for part in paths_in(path, value) if part in self.origins}
 
 
 def read_tree(text: str, where: str) -> Tree:

@@ -17,21 +17,17 @@ from typing import Any
 
 from simdfl.errors import UserError
 from simdfl.plugins.references import with_site_files
-from simdfl.scenario.data_forms import partition_of_lists
-from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.error_messages import default_at, describe
-from simdfl.scenario.parsing.idioms import is_amount, size_key
-from simdfl.scenario.parsing.locate import Origin, Tree, dotted, read_value
-from simdfl.scenario.parsing.normalise import DATASET, canonical, respelled, tidy
-from simdfl.scenario.parsing.recipes import holds_recipe, implied_by
+from simdfl.scenario.fields import Path, partition_of_lists
+from simdfl.scenario.keys import DATASET, GROUPS, PARTITION, default_at, describe, is_amount, size_key
+from simdfl.scenario.parsing.locate import Origin, Tree, dotted, paths_in, read_value
+from simdfl.scenario.parsing.normalise import canonical, respelled, tidy
+from simdfl.scenario.parsing.torch_objects import holds_recipe, implied_by
 from simdfl.support.trees import value_at
 
 # Options are reported after the mistakes in the file.
 AFTER_ALL_LINES = 2**31
 SIZES = {"fraction", "count", "peers"}
 """Ways to say how large a group of peers is, of which a group has one."""
-PARTITION = ("learning", "partition")
-"""The key at which index lists are short for a section."""
 OF_ANY_FORM = {
     ("peers", "table"),
     ("learning", "dataset", "params", "file"),
@@ -185,12 +181,16 @@ def _taken_apart(change: Change) -> list[Change]:
 def _respelled(tree: Tree, changes: list[Change]) -> Iterator[Change]:
     """Yield the changes with their keys spelt as those of `tree`, which may be changed between them."""
     paths = [respelled({}, change.path, change.value, parameters=False) for change in changes]
-    for index, change in enumerate(changes):
-        if index == 0 or isinstance(changes[index - 1].value, (dict, list)):
+    last_change_of = {path: index for index, path in enumerate(paths)}
+    untidy: set[Path] = {()}  # the lists and mappings that may hold short forms or other spellings
+    for index, (change, path) in enumerate(zip(changes, paths)):
+        if any(path[:length] in untidy for length in range(len(path))):
             tidy(tree)  # what is wrong in it may yet be replaced, and is refused when the scenario is checked
-        path = paths[index]
-        if "params" in path and (*path[: path.index("params")], "name") not in paths[index:]:
+            untidy.clear()
+        if "params" in path and last_change_of.get((*path[: path.index("params")], "name"), -1) < index:
             path = respelled(tree.value, path)
+        if isinstance(change.value, (dict, list)):
+            untidy.add(path)
         yield replace(change, path=path)
 
 
@@ -198,7 +198,7 @@ def _in_only_group(tree: Tree, change: Change) -> Change:
     """Return a change such as ``adversaries.count=4`` or ``attack=alie`` as one of the only group."""
     section, *inside = change.path
     groups, value = tree.value.get(section) or [], change.value
-    if section not in ("adversaries", "faults") or not isinstance(groups, list) or len(groups) > 1:
+    if section not in GROUPS or not isinstance(groups, list) or len(groups) > 1:
         return change
     if inside:
         is_index = str(inside[0]).isdecimal() or (len(inside) > 1 and inside[0] != "params")
@@ -225,8 +225,8 @@ def _walk(tree: Tree, change: Change) -> tuple[Any, Path]:
             path in OF_ANY_FORM and len(path) in change.mappings and not isinstance(_get(here, key), dict)
         )
         if is_replaced:
+            tree.forget(path, _get(here, key))
             here[key] = {}
-            tree.forget(path)
             tree.origins[path] = change.origin
         elif _get(here, key) is None:
             here[key] = [] if str(following).isdecimal() else {}
@@ -257,17 +257,9 @@ def _put(tree: Tree, here: Any, path: Path, change: Change) -> None:
     if isinstance(here, list) and path[-1] == len(here):
         here.append(None)
     tree.former.setdefault(path, _get(here, path[-1]))
+    tree.forget(path, _get(here, path[-1]))
     here[path[-1]] = deepcopy(change.value)
-    tree.forget(path)
-    tree.origins.update(dict.fromkeys(_parts(path, change.value), change.origin))
-
-
-def _parts(path: Path, value: Any) -> Iterator[Path]:
-    """Yield the path of a value, and those of everything in it."""
-    yield path
-    inside = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    for key, part in inside:
-        yield from _parts((*path, key), part)
+    tree.origins.update(dict.fromkeys(paths_in(path, change.value), change.origin))
 
 
 def _forget_params(tree: Tree, here: Any, path: Path, name: Any, fresh: set[Path]) -> None:
@@ -278,9 +270,9 @@ def _forget_params(tree: Tree, here: Any, path: Path, name: Any, fresh: set[Path
     where = (*path[:-1], "params")
     if where in fresh:
         return
-    for key in [key for key in params if not any(done[: len(path) + 1] == (*where, key) for done in fresh)]:
-        del params[key]
-        tree.forget((*where, key))
+    kept = {done[len(where)] for done in fresh if done[: len(where)] == where}
+    for key in params.keys() - kept:
+        tree.forget((*where, key), params.pop(key))
 
 
 def _forget_sizes(tree: Tree, here: Any, path: Path, fresh: set[Path]) -> None:
@@ -289,5 +281,4 @@ def _forget_sizes(tree: Tree, here: Any, path: Path, fresh: set[Path]) -> None:
         return  # no entry of a list of groups
     for where in [(*path[:-1], key) for key in SIZES if key != path[-1]]:
         if where[-1] in here and where not in fresh:
-            del here[where[-1]]
-            tree.forget(where)
+            tree.forget(where, here.pop(where[-1]))

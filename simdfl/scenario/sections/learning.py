@@ -6,10 +6,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator
 
-from simdfl.errors import REMOVE
 from simdfl.plugins.registry import is_own
 from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, protocol_traits, replays_moments
-from simdfl.scenario.data_forms import dataset_of_file, partition_of_lists
 from simdfl.scenario.fields import (
     PARAMS,
     BatchSize,
@@ -21,6 +19,7 @@ from simdfl.scenario.fields import (
     Section,
     Whole,
     mistake,
+    partition_of_lists,
 )
 
 
@@ -32,8 +31,6 @@ class DatasetConfig(Section):
         description="Data set: a registered name, a file, a folder, a pattern, or your own as module:Name.",
     )
     params: Params = Field(default_factory=dict, description=PARAMS)
-
-    _short_form = model_validator(mode="before")(staticmethod(dataset_of_file))
 
 
 _WITHOUT_ADVERSARIES = NoEffect("without adversaries", lambda s: not s.byzantine_count)
@@ -85,11 +82,7 @@ class LossConfig(Section):
     @model_validator(mode="after")
     def _check(self) -> LossConfig:
         if self.task != "classification" and ":" not in self.name:
-            raise mistake(
-                f"is for a loss of your own, and {self.name} has its task; remove it",
-                ("task",),
-                cure={"task": REMOVE},
-            )
+            raise mistake(f"is for a loss of your own, and {self.name} has its task; remove it", ("task",))
         return self
 
 
@@ -223,24 +216,16 @@ class LocalStepsConfig(Section):
     @model_validator(mode="after")
     def _check(self) -> LocalStepsConfig:
         if self.count is None and self.epochs is None:
-            raise mistake(
-                "is missing; give the steps of a round, or epochs in its place", ("count",), cure={"count": 5}
-            )
+            raise mistake("is missing; give the steps of a round, or epochs in its place", ("count",))
         if self.count and self.epochs:
-            raise mistake(
-                "stands in place of count; remove one of the two, or set it to null",
-                ("epochs",),
-                cure={"count": REMOVE},
-            )
+            raise mistake("stands in place of count; remove one of the two, or set it to null", ("epochs",))
         if self.epochs and self.stretches > 1:
             raise mistake("needs rounds of equal length; use count in place of epochs", ("stretches",))
         if self.count and self.count % self.stretches:
             raise mistake(f"must divide the {self.count} steps of a round, got {self.stretches}", ("stretches",))
         if self.proximal and self.stretches > 1:
             raise mistake(
-                "needs whole rounds, as a segment does not know their start; set stretches: 1",
-                ("proximal",),
-                cure={"stretches": 1},
+                "needs whole rounds, as a segment does not know their start; set stretches: 1", ("proximal",)
             )
         return self
 
@@ -302,24 +287,14 @@ class DifferentialPrivacy(Section):
     def _check(self) -> DifferentialPrivacy:
         if self.epsilon is None and self.noise_multiplier is None:
             raise mistake(
-                "is missing; give the budget of the run, or noise_multiplier in its place",
-                ("epsilon",),
-                cure={"noise_multiplier": 1.0},
+                "is missing; give the budget of the run, or noise_multiplier in its place", ("epsilon",)
             )
         if self.epsilon is not None and self.noise_multiplier is not None:
-            raise mistake(
-                "follows from epsilon; remove one of the two, or set it to null",
-                ("noise_multiplier",),
-                cure={"noise_multiplier": REMOVE},
-            )
+            raise mistake("follows from epsilon; remove one of the two, or set it to null", ("noise_multiplier",))
         if 0 < (self.noise_multiplier or 0) < 1e-6:
             raise mistake("would vanish in float32 sums; use at least 1e-6, or 0", ("noise_multiplier",))
         if self.noise == "central" and self.unit == "sample":
-            raise mistake(
-                "a server cannot clip samples; use unit: client, or noise: local",
-                ("noise",),
-                cure={"unit": "client"},
-            )
+            raise mistake("a server cannot clip samples; use unit: client, or noise: local", ("noise",))
         return self
 
 
@@ -470,6 +445,5 @@ class Learning(Section):
                 "the inversion compares with unchanged samples, and would understate what augmented ones leak; "
                 "remove learning.augmentation or learning.privacy.leakage",
                 ("augmentation",),
-                cure={"augmentation": REMOVE},
             )
         return self

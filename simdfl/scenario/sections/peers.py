@@ -96,10 +96,7 @@ class PeerGroup(Section):
         given = [key for key in ("fraction", "count", "peers") if getattr(self, key) is not None]
         if len(given) != 1:
             got, cure = (" and ".join(given), "set all but one to null") if given else ("none", "add one")
-            raise mistake(
-                f"needs exactly one of fraction, count and peers, got {got}; {cure}",
-                cure={} if given else {"count": 1},
-            )
+            raise mistake(f"needs exactly one of fraction, count and peers, got {got}; {cure}")
         if self.peers == ():
             raise mistake("the list is empty; name at least one peer or remove the group", ("peers",))
         repeated = first_repeated(self.peers or ())

@@ -66,7 +66,9 @@ class Arithmetic(Section):
     name: Annotated[Literal["exact", "portable", "tolerant"], _WITH_OWN_MODELS] = Field(
         default="exact",
         description="Whether gradients must match bit for bit, on machines of one kind (exact) or of any kind "
-        "(portable), or within a tolerance (tolerant).",
+        "(portable), or within a tolerance (tolerant). prefer_portable becomes portable if that is known to "
+        "cover all parts of learning, and else exact, with a notice.",
+        json_schema_extra={"enum": ["exact", "portable", "prefer_portable", "tolerant"]},
     )
     device_classes: Annotated[int, _UNLESS_TOLERANT] = Field(
         default=3,

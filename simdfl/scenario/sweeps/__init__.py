@@ -4,6 +4,6 @@
 * ``axes``, ``random_search``: the choices of each axis, and the distributions of a random search
 * ``points``: the plan: every point and seed, with its twin; ``pairing``: which runs share their random draws
 
-It may import its parent's modules, and what these may; of the packages beside it, only ``parsing`` and
-``sections``.
+It may import its parent's modules, and what these may; of the packages beside it, ``parsing``, ``resolve``,
+``sections`` and ``validation``.
 """

@@ -22,11 +22,10 @@ from simdfl.inputs.typed_values import read_typed
 from simdfl.plugins.spelling import match
 from simdfl.scenario.fields import Count, Label, Params, Path, Section, Whole, first_repeated, mistake
 from simdfl.scenario.load import read_text
-from simdfl.scenario.parsing.conflicts import in_full
-from simdfl.scenario.parsing.error_messages import to_user_error
 from simdfl.scenario.parsing.locate import Tree, read_tree
 from simdfl.scenario.parsing.normalise import respell_keys, respelled
 from simdfl.scenario.sweeps.random_search import Draw
+from simdfl.scenario.validation.refusal import refusal, wordings
 
 OWN_KEYS = {
     "seed": "list seeds under seeds",
@@ -258,4 +257,4 @@ def check_sweep(tree: Tree) -> Sweep:
     try:
         return Sweep.model_validate(tree.value)
     except ValidationError as error:
-        raise UserError(in_full(to_user_error(error, tree, json.loads(sweep_schema_text())))) from None
+        raise refusal(wordings(error, tree, json.loads(sweep_schema_text())), tree) from None

@@ -8,7 +8,7 @@ from dataclasses import replace
 import numpy as np
 
 import topologies
-from simdfl.errors import REMOVE, UserError, unknown_name
+from simdfl.errors import UserError, unknown_name
 from simdfl.kernel import Environment
 from simdfl.network import Conditions, Network
 from simdfl.network.device_tables import Device
@@ -122,7 +122,7 @@ def _relative_jitter(section: NetworkSection, of_table: np.ndarray, one_way_s: n
     if not latency_s.all():
         raise UserError(
             "network.jitter_ms: links without any latency have no jitter; set network.access_latency_ms above 0"
-        ).cured_by({"network.access_latency_ms": 0.1})
+        )
     shares: np.ndarray = section.jitter_ms * 1e-3 / latency_s
     return shares
 
@@ -152,7 +152,7 @@ def infrastructure_line(scenario: Scenario) -> tuple[float, float, float]:
     if section.server is not None and not has_host:
         raise UserError(
             f"network.server: {scenario.protocol.name!r} has no server; remove it or use parameter_server"
-        ).cured_by({"network.server": REMOVE})
+        )
     latency_s = section.access_latency_ms * 1e-3 if has_host else HOST_LATENCY_S
     server = section.server or ServerConfig()
     if server.access_latency_ms is not None:

@@ -9,7 +9,7 @@ import networkx as nx
 import numpy as np
 
 import topologies
-from simdfl.errors import REMOVE, Cure, UserError
+from simdfl.errors import UserError
 from simdfl.network.routes import BANDWIDTH, LATENCY, Routes
 from simdfl.notices import INPUT_NOTE, notify
 from simdfl.peers.behaviour import Behaviour, overrides
@@ -19,12 +19,14 @@ from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import uses_overlay
 from simdfl.scenario.inert_keys import is_routed
-from simdfl.scenario.parsing.peer_count import graph_options
+from simdfl.scenario.resolve.peer_count import graph_options
 from simdfl.scenario.sections import Topology
 from topologies.measures import is_honest_connected
 from topologies.overlays import cut_off, listed, names_of, one_way_links
 from topologies.plans import PLAN
 
+MOST_PLACES = 40
+"""Of an example in a message."""
 OVERLAY_DRAWS = 50
 
 
@@ -68,7 +70,7 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
     if not traits_of(scenario.protocol.name).uses("topology"):  # it runs on what arrives
         return _for_protocol(first, scenario)
     is_fixed = is_fixed or nx.utils.edges_equal(first.edges, overlay.edges)
-    raise _cut(first, scenario, byzantine, is_fixed).cured_by(_harmless_places(first, scenario))
+    raise _cut(first, scenario, byzantine, is_fixed)
 
 
 def _can_do_without(scenario: Scenario) -> bool:
@@ -111,27 +113,20 @@ def _cut(overlay: nx.Graph, scenario: Scenario, byzantine: frozenset[int], is_fi
     cutting = sorted({other for peer in apart for other in overlay[peer]} & byzantine)
     return UserError(
         f"topology: in {name} the Byzantine peers {_peers(overlay, cutting)} cut the honest peers "
-        f"{_peers(overlay, apart)} off from the others; place them elsewhere with adversaries.0.peers, "
-        "or use a topology with more links"
+        f"{_peers(overlay, apart)} off from the others; place them elsewhere with "
+        f"adversaries.0.peers{_harmless_places(overlay, scenario)}, or use a topology with more links"
     )
 
 
-def _harmless_places(overlay: nx.Graph, scenario: Scenario) -> Cure:
-    """Place the adversaries at the peers that a breadth-first search reaches last: the others stay connected."""
+def _harmless_places(overlay: nx.Graph, scenario: Scenario) -> str:
+    """Return, as an example, the peers that a breadth-first search reaches last: the others stay connected."""
     failing = [peer for group in scenario.faults for peer in group.peers or ()]
     reached = nx.bfs_tree(overlay, min(failing, default=0))
     if len(reached) < len(overlay):
-        return {}
+        return ""
     needed = set(failing).union(*(nx.ancestors(reached, peer) for peer in failing))
-    free = [int(peer) for peer in reached if peer not in needed]
-    if len(free) < scenario.byzantine_count:
-        return {}
-    cure: dict[str, Any] = {}
-    for index, group in enumerate(scenario.adversaries):
-        if size := group.size(scenario.peers.count):
-            cure[f"adversaries.{index}.{group.size_key}"] = REMOVE
-            cure[f"adversaries.{index}.peers"] = sorted(free.pop() for _ in range(size))
-    return cure
+    free, count = [int(peer) for peer in reached if peer not in needed], scenario.byzantine_count
+    return f" (such as {sorted(free[-count:])})" if count <= min(len(free), MOST_PLACES) else ""
 
 
 def _peers(overlay: nx.Graph, peers: list[int]) -> str:

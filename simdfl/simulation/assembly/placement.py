@@ -21,7 +21,7 @@ from simdfl.notices import INPUT_NOTE, Notice, notify
 from simdfl.peers.behaviour import may_return, overrides
 from simdfl.plugins.registry import find, is_own
 from simdfl.scenario import Scenario
-from simdfl.scenario.parsing.peer_count import devices_in
+from simdfl.scenario.resolve.peer_count import devices_in
 from simdfl.scenario.sections import Network as NetworkSection
 from simdfl.simulation.assembly.deadlines import find_device
 from simdfl.simulation.effects import affects, idle_behaviours
@@ -223,6 +223,19 @@ def schedule_outages(world: World) -> None:
     ):  # without state sync, a peer fetches what it has missed
         world.network.transport.lasts_s = math.inf
     world.late_notices.append(partial(_idle_dropouts, world))
+    world.late_notices.append(partial(_late_outages, world))
+
+
+def _late_outages(world: World) -> Iterator[Notice]:
+    """Yield a notice if the table has outages, and none has begun in the run."""
+    begins = [begin_s for device in world.devices.values() for begin_s, _ in merged(device.offline)]
+    if begins and min(begins) >= world.env.now:
+        yield Notice(
+            f"peers.table: its outages have no effect: the first begins after {min(begins):g} s, and the run "
+            f"ended after {world.env.now:.3g} s; add steps, or set learning.nominal_parameters for longer ones.",
+            "after_end",
+            "peers.table",
+        )
 
 
 def _idle_dropouts(world: World) -> Iterator[Notice]:

@@ -67,9 +67,7 @@ def _check(world: World) -> None:
     if world.scenario.learning.privacy.has_central_noise and not world.traits.adds_central_noise:
         raise UserError(f"{KEY}.noise: {why_no_central_noise(str(world.scenario.protocol.name), world.traits)}")
     if model.is_portable:
-        raise UserError(
-            f"protocol.arithmetic.name: {KEY} has no portable clipping and noise; use exact"
-        ).cured_by({"protocol.arithmetic.name": "exact"})
+        raise UserError(f"protocol.arithmetic.name: {KEY} has no portable clipping and noise; use exact")
     if model.has_statistics:
         raise UserError(
             f"learning.model: BatchNorm's statistics come from private samples without noise, which voids {KEY}; "

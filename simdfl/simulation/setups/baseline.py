@@ -188,7 +188,7 @@ def make_server_rule(scenario: Scenario, n_sampled: int | None, byzantine: int |
             f"protocol.rule.name: {section.name!r} is a gossip rule and {scenario.protocol.name!r} has no "
             "neighbourhoods; use a rule such as centered_clip, or one of "
             + ", ".join(shipped_with("has_own_models"))
-        ).cured_by({"protocol.rule": {"name": "centered_clip"}})
+        )
     if n_sampled is None:
         return most_tolerant(section, n, b, b)
     try:

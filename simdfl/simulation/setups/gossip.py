@@ -181,7 +181,7 @@ def _check_rule(config: RuleConfig, is_synchronous: bool) -> None:
         raise UserError(
             f"protocol.rule.name: {config.name!r} needs a whole neighbourhood, but in async_gossip models arrive "
             f"one by one; use gossip_sgd, a GossipRule of your own, or one of {', '.join(GOSSIP_RULES)}"
-        ).cured_by({"protocol.rule": {"name": "self_centred_clip"}})
+        )
     link: RuleConfig | None = config
     while link is not None:
         if link.name in REMEMBERING:

@@ -85,7 +85,7 @@ def _profile_of(section: Chain) -> ChainProfile:
         raise UserError(
             f"chain.tx_gas_cap: a transaction of {cap:,} gas fits no block of {profile.gas_limit:,}; raise "
             "chain.gas_limit too"
-        ).cured_by({"chain.gas_limit": 4 * cap})
+        )
     return profile if cap is None else replace(profile, tx_gas_cap=cap)
 
 

@@ -16,7 +16,7 @@ from simdfl.learning.portable.compiling import portable
 from simdfl.notices import SimdflNotice
 from simdfl.scenario.from_python import plan_given
 from simdfl.scenario.load import SHIPPED, load
-from simdfl.scenario.parsing.fallbacks import ALWAYS_PORTABLE
+from simdfl.scenario.resolve.defaults import ALWAYS_PORTABLE
 
 DEMO = "byzantine_30pct"
 CHANGES = [

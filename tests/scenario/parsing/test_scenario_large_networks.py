@@ -87,7 +87,7 @@ def test_too_many_devices_are_refused_by_the_first_rows(tmp_path, monkeypatch):
         (tmp_path / "d.csv").write_text("peer,speed\n" + "".join(f"{row % peers},2\n" for row in range(900)))
         return load("quick", ["peers.count=null", f"peers.table={tmp_path / 'd.csv'}"]).scenario.peers.count
 
-    monkeypatch.setattr("simdfl.scenario.parsing.peer_count.MOST", 20)
+    monkeypatch.setattr("simdfl.scenario.resolve.peer_count.MOST", 20)
     assert among(20) == 20
     with pytest.raises(UserError, match="at least"):
         among(900)

@@ -1,91 +1,38 @@
 """Torch's optimisers, schedulers and losses, and functions of the step, written out as plain settings.
 
-A run, its workers and its audit then need neither these objects nor torch. An object brings its own values, so
-it is read when it is put into a scenario, and later changes override them: :func:`implied_by`. A class needs the
-``params`` beside it, and a schedule the number of steps, so these are read last: :func:`write_out_recipe`.
+A run, its workers and its audit then need neither these objects nor torch. A class needs the ``params`` beside
+it, and a schedule the number of steps, so they are read only now, after all changes.
 """
 
 from __future__ import annotations
 
 import re
-import sys
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Iterator
 from typing import Any
 
 from simdfl.errors import UserError
 from simdfl.notices import Notice
 from simdfl.plugins import step_functions, torch_recipes
-from simdfl.plugins.references import Reference, references_in
 from simdfl.plugins.torch_recipes import Settings
 from simdfl.scenario.fields import Path
-from simdfl.scenario.parsing.error_messages import default_at
+from simdfl.scenario.keys import default_at
 from simdfl.scenario.parsing.locate import NameRead, Tree, dotted
+from simdfl.scenario.parsing.torch_objects import (
+    LOCAL,
+    LOSS,
+    OPTIMISERS,
+    OUTER,
+    in_torch,
+    loss_settings,
+    target_of,
+)
 from simdfl.support.trees import value_at
 
-LOSS = ("learning", "loss")
-OUTER, LOCAL = OPTIMISERS = (("learning", "optimiser"), ("learning", "local_steps", "optimiser"))
 MOMENTS = ("learning", "local_steps", "moments")
 STEPS = ("protocol", "steps")
-TORCH_NAME = re.compile(r"(?:torch\.(?:optim|nn)[\w.]*[.:]|(?:optim|nn|lr_scheduler)\.(?:\w+\.)*)([A-Za-z]\w*)")
 SCHEDULER_NAME = re.compile(r"([A-Z]\w*LR|CosineAnnealingWarmRestarts|ReduceLROnPlateau)")
 MOST_RATES = 15_000
 """With more, the tables of both optimisers would not fit into a scenario file."""
-
-
-def holds_recipe(value: Any) -> bool:
-    """Return whether plain data hold an optimiser, a scheduler or a loss of torch as an object."""
-    things = (_target(reference) for reference in references_in(value) if "torch" in sys.modules)
-    return any(
-        torch_recipes.is_optimiser(one)
-        or torch_recipes.is_scheduler(one)
-        or _is_loss(one)
-        or _makes_optimiser(one)
-        for one in things
-    )
-
-
-def _is_loss(thing: Any) -> bool:
-    return torch_recipes.loss_kind(thing) == type(thing).__name__
-
-
-def _makes_optimiser(thing: Any) -> bool:
-    return isinstance(thing, partial) and torch_recipes.is_optimiser_class(thing.func)
-
-
-def implied_by(path: Path, value: Any, place: str, stated: Callable[[Path], Any]) -> tuple[Path, Settings]:
-    """Return the section that an object at `path` fills in, and its settings; none for any other value.
-
-    `place` begins messages, and `stated` returns what else the scenario and these changes have at a path.
-    """
-    section = path[:-1]
-    is_schedule = section[:-1] in OPTIMISERS and section[-1] == "schedule"
-    if type(value) is not Reference or path[-1] != "name" or not (is_schedule or section in (LOSS, *OPTIMISERS)):
-        return section, {}
-    thing = value.target
-    if section == LOSS:
-        return section, _loss_settings(place, thing, {}) if _is_loss(thing) else {}
-    if is_schedule:
-        section = section[:-1]
-        if not torch_recipes.is_scheduler(thing):
-            return section, {}
-        thing = thing.optimizer
-        if stated((*section, "name")) is not None:
-            return section, {"learning_rate": torch_recipes.first_rate(thing)}
-        if not torch_recipes.is_optimiser(thing):
-            raise UserError(
-                f"{place}: belongs to a {type(thing).__name__}, which is not read; set {dotted(section)}.name"
-            )
-    elif _makes_optimiser(thing):
-        thing = torch_recipes.built_optimiser(place, thing, {})
-    if not torch_recipes.is_optimiser(thing):
-        return section, {}
-    model = _target(stated(("learning", "model", "name")))
-    torch_recipes.check_covers(place, thing, model)
-    settings = torch_recipes.optimiser_settings(place, thing, model)
-    name = settings["name"] = NameRead(settings["name"])
-    name.source = thing
-    return section, settings
 
 
 def write_out_recipe(tree: Tree) -> list[Notice]:
@@ -115,7 +62,7 @@ def _source(tree: Tree, path: Path) -> Any:
 
 def _scheduled(tree: Tree, path: Path) -> Any:
     """Return the optimiser object of the scheduler at `path`, or None."""
-    schedule = _target(value_at(tree.value, (*path, "schedule", "name")))
+    schedule = target_of(value_at(tree.value, (*path, "schedule", "name")))
     return schedule.optimizer if torch_recipes.is_scheduler(schedule) else None
 
 
@@ -174,40 +121,19 @@ def _place(tree: Tree, path: Path) -> str:
     return tree.origin((*path, "name")).at(path)
 
 
-def _target(value: Any) -> Any:
-    return value.target if type(value) is Reference else value
-
-
 def _options(section: Settings) -> Settings:
-    return {key: _target(value) for key, value in section.get("params", {}).items()}
-
-
-def _in_torch(name: Any) -> str:
-    """Return the last part of a text such as ``torch.optim.SGD`` or ``torch.nn:MSELoss``; else an empty one."""
-    found = TORCH_NAME.fullmatch(name) if type(name) is str else None
-    return found[1] if found else ""
+    return {key: target_of(value) for key, value in section.get("params", {}).items()}
 
 
 def _write_out_loss(tree: Tree) -> None:
     section = value_at(tree.value, LOSS)
-    section |= _loss_settings(_place(tree, LOSS), _target(section["name"]), _options(section))
-
-
-def _loss_settings(place: str, thing: Any, options: Settings) -> Settings:
-    """Return the settings for a loss of torch, as an object, a class, a function or a name; else none."""
-    if isinstance(thing, partial) and not thing.args:
-        thing, options = thing.func, thing.keywords | options
-    if _is_loss(thing):
-        options = torch_recipes.loss_options(place, thing) | options
-    named = _in_torch(thing)
-    kind = torch_recipes.LOSS_FUNCTIONS.get(named, named) or torch_recipes.loss_kind(thing)
-    return torch_recipes.loss_settings(place, kind, options) if kind and kind in torch_recipes.LOSSES else {}
+    section |= loss_settings(_place(tree, LOSS), target_of(section["name"]), _options(section))
 
 
 def _write_out_optimiser(tree: Tree, path: Path) -> None:
     section, place = value_at(tree.value, path), _place(tree, path)
-    thing, options = _target(section["name"]), _options(section)
-    if (named := _in_torch(thing)) in torch_recipes.OPTIMISERS:
+    thing, options = target_of(section["name"]), _options(section)
+    if (named := in_torch(thing)) in torch_recipes.OPTIMISERS:
         thing = torch_recipes.torch_class(place, "torch.optim", named)
     elif named:  # it is refused with its equivalent
         section["name"] = f"torch.optim:{named}"
@@ -218,8 +144,6 @@ def _write_out_optimiser(tree: Tree, path: Path) -> None:
         options |= {} if rate is None else {"lr": rate}
         settings = torch_recipes.optimiser_settings(place, torch_recipes.built_optimiser(place, thing, options))
         section |= settings | {"decay_groups": section.get("decay_groups", [])}
-    elif torch_recipes.is_optimiser(thing):  # the trial of a cure has moved it here
-        section |= torch_recipes.optimiser_settings(place, thing)
     elif section["name"] in ("adam", "adamw") and "betas" in options:
         betas = options["betas"]
         if not isinstance(betas, list) or len(betas) != 2 or options.keys() & {"b1", "b2"}:
@@ -256,8 +180,8 @@ def _write_out_schedule(tree: Tree, path: Path) -> list[Notice]:
 def _rates(place: str, schedule: Settings, rate: float, steps: int) -> tuple[list[float], float | None] | None:
     """Return a schedule's factors, and the learning rate if it sets that; None if the run makes the schedule."""
     name, options = schedule["name"], _options(schedule)
-    thing = _target(name)
-    if type(name) is str and (named := _in_torch(name) or (SCHEDULER_NAME.fullmatch(name) and name)):
+    thing = target_of(name)
+    if type(name) is str and (named := in_torch(name) or (SCHEDULER_NAME.fullmatch(name) and name)):
         thing = torch_recipes.torch_class(place, "torch.optim.lr_scheduler", named)
     if torch_recipes.is_scheduler(thing):
         if options:

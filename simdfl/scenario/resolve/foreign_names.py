@@ -1,6 +1,6 @@
 """Other libraries' names in a scenario, written out as registered names with parameters.
 
-This is the last step before validation, and leaves the tree as it is: a baseline or sweep may change it further.
+The tree stays as it is, since a baseline or a sweep may change it further.
 What is validated, digested and stored holds only simdfl's names, and so keeps its meaning.
 """
 
@@ -12,19 +12,19 @@ from simdfl.notices import Notice
 from simdfl.plugins.foreign import FOREIGN, SEARCHED, in_our_terms
 from simdfl.scenario.catalogue import catalogue_key, names_at, names_of_kind
 from simdfl.scenario.fields import Path
+from simdfl.scenario.keys import NAME_KEYS
 from simdfl.scenario.parsing.locate import NameRead, Tree
-from simdfl.scenario.parsing.normalise import NAME_KEYS
 
 
-def written_out(tree: Tree, notices: list[Notice] | None = None) -> Tree:
-    """Return a tidy scenario in simdfl's own terms, and add to `notices` where these mean something else.
+def written_out(tree: Tree, notices: list[Notice]) -> Tree:
+    """Return a copy of a tidy scenario in simdfl's own terms, and add to `notices` where meanings differ.
 
     Raises
     ------
     UserError
         If another library's parameter has no equal here.
     """
-    return Tree(_written_out(tree, tree.value, (), [] if notices is None else notices), tree.origins)
+    return Tree(_written_out(tree, tree.value, (), notices), tree.origins)
 
 
 def _written_out(tree: Tree, value: Any, path: Path, notices: list[Notice]) -> Any:

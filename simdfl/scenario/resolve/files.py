@@ -24,15 +24,15 @@ from simdfl.inputs.named_files import (
     renamed,
 )
 from simdfl.inputs.open_files import Buffered
-from simdfl.inputs.readers import reader_named
+from simdfl.inputs.readers import name_of_reader, reader_named
 from simdfl.plugins.foreign import foreign_name
 from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.fields import Path
+from simdfl.scenario.keys import DATASET, PARTITION, PATH_BEGINNINGS
 from simdfl.scenario.parsing.locate import Origin, Tree
-from simdfl.scenario.parsing.normalise import DATASET, PATH_BEGINNINGS
-from simdfl.scenario.parsing.site_files import matching, told_apart
+from simdfl.scenario.resolve.site_files import matching, told_apart
 from simdfl.support.trees import value_at
 
 FILE_KEYS = {"peers.table", "learning.initial_weights"}
@@ -65,6 +65,32 @@ ENDINGS = {
 def find_files(tree: Tree) -> None:
     """Put a `NamedFile` in place of every text that names a file, baselines too."""
     _visit(tree, tree.value, (), files_in(tree.value))
+
+
+def name_readers(tree: Tree) -> None:
+    """Write out the sections that are named by their files, as the name that reads these and its parameter."""
+    section = value_at(tree.value, DATASET)
+    name, params = value_at(section, ("name",)), value_at(section, ("params",))
+    first = name[0] if _are_files(name) else name
+    if isinstance(first, NamedFile):
+        _read_by(section, name_of_reader(first, params if isinstance(params, dict) else {}), "file")
+    for path, reader, parameter in ((PARTITION, "indices", "file"), (("topology",), "from_file", "path")):
+        if isinstance(value_at(tree.value, (*path, "name")), NamedFile):
+            _read_by(value_at(tree.value, path), reader, parameter)
+    if _are_files(graphs := tree.value.get("topology")):
+        tree.value["topology"] = {"name": "graph_sequence", "params": {"graphs": graphs}}
+    peers = tree.value.get("peers")
+    if isinstance(value_at(peers, ("device",)), NamedFile) and peers.get("table") is None:
+        peers["table"] = peers.pop("device")
+
+
+def _are_files(value: Any) -> bool:
+    return isinstance(value, list) and bool(value) and all(isinstance(file, NamedFile) for file in value)
+
+
+def _read_by(section: dict[str, Any], reader: str, parameter: str) -> None:
+    if isinstance(params := section.get("params", {}), dict):
+        section |= {"name": reader, "params": {parameter: section["name"], **params}}
 
 
 def _visit(tree: Tree, holder: Any, path: Path, known: list[NamedFile]) -> None:

@@ -14,11 +14,12 @@ from typing import TYPE_CHECKING, Any
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.inputs.readers import reader_named
-from simdfl.plugins.references import Reference
+from simdfl.notices import collecting
+from simdfl.plugins.references import Reference, references_in
 from simdfl.plugins.registry import bind_rest, find, is_own, parameters_of, read_parameters
-from simdfl.scenario.data_forms import dataset_of_file
+from simdfl.scenario.keys import DATASET, PARTITION, default_at
 from simdfl.scenario.parsing.locate import Tree
-from simdfl.scenario.sections import Peers
+from simdfl.support.trees import value_at
 
 if TYPE_CHECKING:
     from simdfl.network.device_tables import Device
@@ -33,47 +34,38 @@ AS_SEQUENCE = "for a graph in each step, give a list as in {name: graph_sequence
 LARGE_BYTES = 500_000
 """A graph file of more is compared with the number of peers at once, before anything else is set up."""
 
+_COUNTED: dict[str, int] = {}
+"""The number of users, by the content of a data set and its parameters."""
 
-def with_own_peers(tree: Tree) -> dict[str, Any]:
-    """Return a scenario's data with short forms of files written out, and ``peers.count`` if it follows from one.
 
-    The tree is not changed, since a baseline or the next point of a sweep may have another graph.
+def count_peers(tree: Tree) -> None:
+    """Set ``peers.count``, if it is not stated and follows from a graph, a table of devices or the data.
 
     Raises
     ------
     UserError
         If the number is needed and the file cannot be read, or has too few or too many peers.
     """
-    value: dict[str, Any] = dict(tree.value)
-    topology, peers = value.get("topology"), value.get("peers", {})
-    if isinstance(topology, list) and topology and all(isinstance(graph, NamedFile) for graph in topology):
-        topology = value["topology"] = {"name": "graph_sequence", "params": {"graphs": topology}}
+    topology, peers = tree.value.get("topology"), tree.value.get("peers", {})
     if isinstance(topology, list):
         raise UserError(
             f"{tree.origin(('topology',)).at(('topology',))}: got a list; save the links or the matrix as a file "
             f"and name that; {AS_SEQUENCE}"
         )
-    topology = {"name": topology} if isinstance(topology, NamedFile) else topology
-    if isinstance(topology, dict) and isinstance(topology.get("name"), NamedFile):
-        params = topology.get("params", {})
-        params = {**params, "path": topology["name"]} if isinstance(params, dict) else params
-        topology = value["topology"] = topology | {"name": "from_file", "params": params}
-    if isinstance(topology, dict) and isinstance(topology.get("name"), Reference):
-        topology = value["topology"] = topology | {"name": _as_graph(tree, topology["name"])}
+    if type(value_at(topology, ("name",))) is Reference:
+        topology["name"] = _as_graph(tree, topology["name"])
     if not isinstance(peers, dict):
-        return value
-    peers = dict(peers)
-    if isinstance(peers.get("device"), NamedFile) and peers.get("table") is None:
-        peers["table"] = peers.pop("device")
+        return
     given = peers.get("count")
     count = _nodes(tree, topology, given) if isinstance(topology, dict) else None
-    if given is None and count is None and _is_table(peers.get("table")):
+    if given is not None:
+        return
+    if count is None and _is_table(peers.get("table")):
         count = _rows(tree, peers["table"])
-    if given is None and count is None and (sites := _sites(value.get("learning"))) >= FEWEST:
+    if count is None and (sites := _sites(tree.value)) >= FEWEST:
         count = min(sites, MOST)
-    if given is None and count is not None:
-        peers["count"] = count
-    return value | {"peers": peers} if peers else value
+    if count is not None:
+        tree.value["peers"] = peers | {"count": count}
 
 
 def _as_graph(tree: Tree, name: Reference) -> Reference:
@@ -93,23 +85,42 @@ def _as_graph(tree: Tree, name: Reference) -> Reference:
         raise UserError(f"{tree.origin(('topology',)).at(('topology',))}: {error}{other}") from error
 
 
-def _sites(learning: Any) -> int:
+def _sites(settings: dict[str, Any]) -> int:
     """Return for how many peers the data come in parts; 0 if they do not, or are partitioned anew."""
-    section = dataset_of_file(learning.get("dataset")) if isinstance(learning, dict) else None
-    if not isinstance(section, dict) or not isinstance(params := section.get("params", {}), dict):
+    name, params = value_at(settings, (*DATASET, "name")), value_at(settings, (*DATASET, "params")) or {}
+    partition = value_at(settings, PARTITION)
+    way = "users" if partition is None else value_at(partition, ("name",))
+    reader = reader_named(name)
+    is_object = isinstance(name, Reference) and not callable(name.target)
+    if way not in ("users", "column") or not isinstance(params, dict) or not (reader or is_object):
         return 0
-    partition, name = learning.get("partition"), section.get("name")
-    is_by_site = partition is None or (isinstance(partition, dict) and partition.get("name") == "users")
-    if not is_by_site or params.get("user") is not None:
-        return 0
-    if reader := reader_named(name):
+    column = value_at(partition, ("params", "column"))
+    usual = int(default_at(("peers", "count")))  # more users than that are drawn to so many peers
+    if way == "column" or params.get("user") is not None or name == "leaf":
+        return min(_users(name, params, column), usual)
+    if reader:
         return reader.count_sites(params)
-    if not isinstance(name, Reference) or callable(name.target):
-        return 0
     from simdfl.learning.loaders.containers import count_sites
 
-    # More users than the default number of peers are drawn to these.
-    return min(count_sites(name.target, params.get("test") is not None), int(Peers.model_fields["count"].default))
+    return min(count_sites(name.target, params.get("test") is not None), usual)
+
+
+def _users(name: str, params: dict[str, Any], column: Any) -> int:
+    """Return how many users the samples name; 0 if they cannot be read, which the run will tell.
+
+    The run's own reader counts them, so the two agree. The runs of a sweep share one reading.
+    """
+    from simdfl.learning.datasets import load_dataset
+    from simdfl.rng import Rng
+
+    given = [name, params, column]
+    content = repr(given) + "".join(reference.digest for reference in references_in(given))
+    for classes in (True, False):  # the targets, and so the loss, do not matter here
+        if content not in _COUNTED:
+            with suppress(UserError), collecting():
+                users = load_dataset(name, params, Rng(0).stream("dataset"), classes=classes, user=column).users
+                _COUNTED[content] = 0 if users is None else int(users.max()) + 1
+    return _COUNTED.get(content, 0)
 
 
 def _nodes(tree: Tree, topology: dict[str, Any], given: Any) -> int | None:

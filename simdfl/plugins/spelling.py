@@ -127,17 +127,8 @@ HINTS = {
     "udp": "ideal",
 }
 """What is near in meaning, by folded name, but too vague to be taken without asking."""
-NEGATIONS = ("non", "not", "no", "un", "in", "anti", "dis", "de", "without")
-OPPOSITES = (
-    ("async", "sync"),
-    *(("min", "max"), ("up", "down"), ("start", "stop"), ("public", "private"), ("join", "leave")),
-    *(("lower", "upper"), ("weak", "strong"), ("train", "test"), ("slow", "fast"), ("late", "early")),
-    *(("push", "pull"), ("include", "exclude"), ("inter", "intra"), ("before", "after"), ("on", "off")),
-)
 LIKENESS = 0.6
 """The least :mod:`difflib` ratio of a suggestion."""
-SURE_LIKENESS = 0.8
-"""The same of a correction that a refusal lists among its edits."""
 
 
 @lru_cache(maxsize=4096)
@@ -169,47 +160,17 @@ def match(name: str, known: Collection[str]) -> str | None:
 
 
 def suggest(name: str, known: Collection[str]) -> str | None:
-    """Return the known name that `name` may be a misspelling of; never one that means the opposite.
+    """Return the known name that `name` may be a misspelling of. It is for a question, and never applied.
 
-    >>> suggest("sign_flp", ["sign_flip"]), suggest("non-iid", ["iid", "dirichlet"]), suggest("WMean", ["mean"])
+    >>> suggest("sign_flp", ["sign_flip"]), suggest("non-iid", ["iid", "dirichlet"]), suggest("zzz", ["mean"])
     ('sign_flip', 'dirichlet', None)
     """
-    folded = fold(name[:200])
-    if (meant := match(name, known) or HINTS.get(folded)) in known:
+    if (meant := match(name, known) or HINTS.get(fold(name[:200]))) in known:
         return meant
     spellings = {_lowered(ours): ours for ours in known}
-    for near in difflib.get_close_matches(_lowered(name[:200]), spellings, 5, LIKENESS):
-        if not _is_contrary(folded, fold(near)):
-            return spellings[near]
-    return None
-
-
-def corrected(name: str, known: Collection[str]) -> str | None:
-    """Return the suggestion for `name` if it is near enough to be a slip of the finger.
-
-    >>> corrected("cout", ["count"]), corrected("churn", ["count"])
-    ('count', None)
-    """
-    meant = suggest(name, known)
-    is_near = meant and difflib.SequenceMatcher(None, _lowered(name[:200]), meant).ratio() >= SURE_LIKENESS
-    return meant if is_near else None
+    near = difflib.get_close_matches(_lowered(name[:200]), spellings, 1, LIKENESS)
+    return spellings[near[0]] if near else None
 
 
 def _lowered(name: str) -> str:
     return name.casefold().replace("-", "_")
-
-
-def _is_contrary(typed: str, near: str) -> bool:
-    """Return whether two folded names differ by more than a slip: by a negation, an antonym or a qualifier."""
-
-    def likeness(one: str, other: str) -> float:
-        return difflib.SequenceMatcher(None, one, other).ratio()
-
-    edits = [*((word, "") for word in NEGATIONS), *OPPOSITES, *(pair[::-1] for pair in OPPOSITES)]
-    for one, other in ((typed, near), (near, typed)):
-        for old, new in edits:
-            is_there = old in one and new in other if new else one.startswith(old)
-            if is_there and old not in other and likeness(one.replace(old, new, 1), other) > likeness(one, other):
-                return True
-    # A robust mean is no misspelt mean.
-    return typed.endswith(near) and typed.removesuffix(near) not in ("", near[:1])

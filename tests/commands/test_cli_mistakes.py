@@ -10,7 +10,6 @@ import pytest
 from command_line import QUICK
 
 from simdfl import cli
-from simdfl.scenario.review import ALL_CURED, CORRECTED
 from simdfl.simulation import build
 
 FILES = [
@@ -187,7 +186,7 @@ def check_refused(capsys: pytest.CaptureFixture[str], here: Path, arguments: lis
     output = capsys.readouterr()
     assert output.out == ""
     assert output.err.startswith("simdfl: ")
-    assert output.err.partition(ALL_CURED)[0].partition(CORRECTED)[0].count("\n") == 1
+    assert len([line for line in output.err.splitlines() if not line.startswith("simdfl: note: ")]) == 1
     assert sentence in output.err
     assert sorted(here.rglob("*")) == before
 

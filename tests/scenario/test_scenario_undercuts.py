@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import ast
 from typing import Any
 
 import numpy as np
 import pytest
 
 import simdfl
-from simdfl.errors import UserError
 from simdfl.network.conditions import JITTER_ONE
 from simdfl.network.links import Links
 from simdfl.rng import Rng
-from simdfl.scenario.from_python import given_request, load_given, plan_given
+from simdfl.scenario.from_python import given_tree, load_given, plan_given
 from simdfl.scenario.load import SHIPPED, finish
 from simdfl.scenario.sweeps.points import load_plan
 from simdfl.scenario.undercuts import undercuts
@@ -31,9 +29,8 @@ KRUM = {
 
 
 def keys_in_the_way(scenario: Any, changes: dict[str, Any]) -> list[str]:
-    request = given_request(scenario, changes, None)
-    tree = request.tree_with_changes()
-    return [one.key for one in undercuts(tree, finish(request.asked, "scenario", ()).scenario)]
+    tree = given_tree(scenario, changes, None)
+    return [one.key for one in undercuts(tree, finish(tree, "scenario", ()).scenario)]
 
 
 @pytest.mark.parametrize(
@@ -101,10 +98,18 @@ def test_shipped_sweeps_get_no_note(name: str) -> None:
     assert load_plan(name).notes == ()
 
 
-def test_nominal_work_is_advised_to_grow_with_the_parameters() -> None:
-    tree = given_request("assurance", {"learning.nominal_parameters": "5B"}, None).asked
+@pytest.mark.parametrize(
+    ("scenario", "changes", "cure"),
+    [
+        (DEMO, {"adversaries.count": 7}, "raise that to 7"),
+        (DEMO, {"protocol.rule": "krum"}, "protocol.name: parameter_server"),
+        ("fedavg", {"topology": "ring"}, "protocol.name: gossip_sgd"),
+    ],
+)
+def test_a_note_ends_with_its_cure(scenario: str, changes: dict[str, Any], cure: str) -> None:
+    tree = given_tree(scenario, changes, None)
     [undercut] = undercuts(tree, finish(tree, "scenario", ()).scenario)
-    assert undercut.cure == {"learning.nominal_flops": 6.336e16 / 2}
+    assert undercut.sentence.endswith(f"{cure}.")
 
 
 def test_a_sweep_notes_each_pinned_key_once() -> None:
@@ -124,18 +129,8 @@ def test_python_prints_the_note_once_and_keeps_it_with_the_run(capsys: Any) -> N
     changes = {"chain.profile": "ethereum_l1", "learning.model": "logistic"}
     for _ in range(2):
         run = simdfl.simulate(small, changes, twin=False)
-    [advised] = [line for line in capsys.readouterr().err.splitlines() if "changes=" in line]
-    assert ast.literal_eval(advised.partition("=")[2])["chain.block_time_s"] is None
+    assert capsys.readouterr().err.count("note: The scenario states chain.block_time_s: 3") == 1
     assert [one.key for one in run.notices if one.code == "pinned_value"] == ["chain.block_time_s"]
-
-
-@pytest.mark.extended
-def test_python_gets_corrected_changes_for_a_shipped_scenario() -> None:
-    with pytest.raises(UserError) as refused:
-        simdfl.simulate("quick", {"num_rounds": 10, "network.bandwidth": "5 Mbit/s"})
-    changes = ast.literal_eval(str(refused.value).rpartition("changes=")[2])
-    scenario = load_given("quick", changes, None, ()).scenario
-    assert (scenario.protocol.steps, scenario.network.uplink_mbps) == (10, 5)
 
 
 @pytest.mark.extended

@@ -131,3 +131,14 @@ def test_declared_defaults_fill_in_what_nodes_and_links_lack(generate):
     found = overlay("\n".join(generate(graph)))
     assert [bw for _, bw in found.nodes(data="bw")] == [3, 7, 7]
     assert [seconds for *_, seconds in found.edges(data="latency_s")] == [1, 2]
+
+
+@pytest.mark.parametrize("domain", ['for="edge"', 'for="all"', ""])
+def test_a_default_of_graphml_reaches_the_links_that_have_no_value(domain):
+    text = (
+        f'<graphml><key id="k" {domain} attr.name="latency_ms" attr.type="double"><default>900</default></key>'
+        '<graph edgedefault="undirected"><edge source="a" target="b"/>'
+        '<edge source="b" target="c"><data key="k">5</data></edge></graph></graphml>'
+    )
+    overlay = as_overlay(read_graph(text.encode(), "x"), "x")
+    assert [seconds for *_, seconds in overlay.edges(data="latency_s")] == pytest.approx([0.9, 0.005])

@@ -179,7 +179,7 @@ def _build(node: yaml.Node, path: Path, tree: Tree, where: str | None) -> Any:
     if node.tag != known:
         raise UserError(f"{tree.origin(path).at(path)}: the tag {node.tag!r} has no meaning here; remove it")
     if isinstance(node, yaml.MappingNode):
-        for (key, value), (following, _) in pairwise(node.value):
+        for (key, value), (following, _) in pairwise(node.value if node.flow_style else ()):
             if digits := _split_number(value, following):
                 raise UserError(f"{_place(tree, where, value, (*path, key.value))}: {_at_comma(digits)}")
         return _build_mapping(node, path, tree, where)

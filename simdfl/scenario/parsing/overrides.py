@@ -8,7 +8,7 @@ same way. Where a scenario has one group, its index may be left out.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from itertools import pairwise
@@ -79,21 +79,12 @@ def option(name: str, key: str, value: Any) -> Change:
 
 def flatten(path: Path, value: Any, origin: Origin) -> Iterator[Change]:
     """Split a value of one origin into changes; only mappings are merged."""
-    if path == DATASET:
-        value = with_site_files(value)
-    if not isinstance(value, dict) or not value:
-        yield Change(path, value, origin)
-        return
-    for key, item in value.items():
-        yield from (one.within(path) for one in flatten((*path, *str(key).split(".")), item, origin))
+    return _split(path, value, (), lambda _: origin)
 
 
 def block_changes(tree: Tree, root: Path) -> list[Change]:
     """Return the changes that the mapping at `root` asks for, such as a baseline's, each with its own line."""
-    block = tree.value
-    for part in root:
-        block = block[part]
-    return list(_located(tree, root, (), block, root))
+    return list(_split((), value_at(tree.value, root), root, lambda written: tree.origin(written).inside(root)))
 
 
 def baseline_tree(tree: Tree, name: str) -> Tree:
@@ -109,15 +100,15 @@ def baseline_tree(tree: Tree, name: str) -> Tree:
     return here
 
 
-def _located(tree: Tree, written: Path, path: Path, value: Any, root: Path) -> Iterator[Change]:
+def _split(path: Path, value: Any, written: Path, origin_at: Callable[[Path], Origin]) -> Iterator[Change]:
+    """Yield the changes in a value that is meant for `path`, and stands at `written` with its dotted keys."""
     if path == DATASET:
         value = with_site_files(value)
     if not isinstance(value, dict) or not value:
-        origin = tree.origin(written)
-        yield Change(path, value, origin.inside(root))
+        yield Change(path, value, origin_at(written))
         return
     for key, item in value.items():
-        inside = _located(tree, (*written, key), (*path, *key.split(".")), item, root)
+        inside = _split((*path, *str(key).split(".")), item, (*written, key), origin_at)
         yield from (one.within(path) for one in inside)
 
 

@@ -43,5 +43,5 @@ def resolved(tree: Tree, notices: list[Notice]) -> Tree:
     count_peers(plain)
     notices += choose_arithmetic(plain.value)
     choose_regression_rate(plain.value)
-    drop_idle_lengthening(plain.value)
+    drop_idle_lengthening(plain)
     return plain

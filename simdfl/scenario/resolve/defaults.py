@@ -9,7 +9,7 @@ from simdfl.inputs.readers import READERS, reader_named
 from simdfl.notices import Notice
 from simdfl.plugins.references import Reference
 from simdfl.scenario.keys import DATASET, default_at
-from simdfl.scenario.parsing.locate import dotted
+from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.support.trees import value_at
 
 REGRESSION_RATE = 0.01
@@ -79,11 +79,15 @@ def _is_table(settings: dict[str, Any]) -> bool:
     return isinstance(data, Reference) and is_tables(in_usual_form(data.target))
 
 
-def drop_idle_lengthening(settings: dict[str, Any]) -> None:
-    """Drop ``short_deadlines: lengthen`` until a deadline is set; a scenario may state it for later changes."""
-    if value_at(settings, ("contracts", "short_deadlines")) != "lengthen":
+def drop_idle_lengthening(tree: Tree) -> None:
+    """Drop a scenario's own ``short_deadlines: lengthen`` until a deadline is set.
+
+    It is stated for later changes, and needs no notice that it has no effect. A change that sets it gets one.
+    """
+    path, contracts = ("contracts", "short_deadlines"), tree.value.get("contracts")
+    if value_at(tree.value, path) != "lengthen" or tree.is_change(path):
         return
     from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S  # it imports the contracts
 
-    if not any(map(settings["contracts"].get, USUAL_WITH_SUM_S)):
-        del settings["contracts"]["short_deadlines"]
+    if not any(map(contracts.get, USUAL_WITH_SUM_S)):
+        del contracts["short_deadlines"]

@@ -5,7 +5,7 @@ networkx and NumPy are imported only for a scenario that names one of them.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sized
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -31,6 +31,8 @@ FEWEST_NUMBERED = 4
 LINE_BYTES = 1_000
 """Of a table's line at most, while its beginning is looked at."""
 AS_SEQUENCE = "for a graph in each step, give a list as in {name: graph_sequence, params: {graphs: […]}}"
+OWN_LINKS = ("from_file", "graph_sequence", "mixing_matrix")
+"""The topologies that read a user's links."""
 LARGE_BYTES = 500_000
 """A graph file of more is compared with the number of peers at once, before anything else is set up."""
 
@@ -46,18 +48,11 @@ def count_peers(tree: Tree) -> None:
     UserError
         If the number is needed and the file cannot be read, or has too few or too many peers.
     """
-    topology, peers = tree.value.get("topology"), tree.value.get("peers", {})
-    if isinstance(topology, list):
-        raise UserError(
-            f"{tree.origin(('topology',)).at(('topology',))}: got a list; save the links or the matrix as a file "
-            f"and name that; {AS_SEQUENCE}"
-        )
-    if type(value_at(topology, ("name",))) is Reference:
-        topology["name"] = _as_graph(tree, topology["name"])
+    peers = tree.value.get("peers", {})
     if not isinstance(peers, dict):
         return
     given = peers.get("count")
-    count = _nodes(tree, topology, given) if isinstance(topology, dict) else None
+    count = _nodes(tree, given)
     if given is not None:
         return
     if count is None and _is_table(peers.get("table")):
@@ -66,23 +61,6 @@ def count_peers(tree: Tree) -> None:
         count = min(sites, MOST)
     if count is not None:
         tree.value["peers"] = peers | {"count": count}
-
-
-def _as_graph(tree: Tree, name: Reference) -> Reference:
-    """Return a networkx graph in place of a container of links, and a graph or function as it is."""
-    import networkx as nx
-
-    from topologies import TopologyError
-    from topologies.objects import as_graph
-
-    given = name.target
-    if isinstance(given, nx.Graph) or (callable(given) and not isinstance(given, Collection)):
-        return name
-    try:
-        return Reference(as_graph(given, "the graph"))
-    except TopologyError as error:
-        other = f"; {AS_SEQUENCE}" if isinstance(given, (list, tuple, dict)) else ""
-        raise UserError(f"{tree.origin(('topology',)).at(('topology',))}: {error}{other}") from error
 
 
 def _sites(settings: dict[str, Any]) -> int:
@@ -123,52 +101,61 @@ def _users(name: str, params: dict[str, Any], column: Any) -> int:
     return _COUNTED.get(content, 0)
 
 
-def _nodes(tree: Tree, topology: dict[str, Any], given: Any) -> int | None:
+def _nodes(tree: Tree, given: Any) -> int | None:
     """Return how many nodes the user's graph has; None if there is none, or if it need not be read yet."""
-    name, params = topology.get("name"), topology.get("params", {})
-    if not isinstance(name, str) or not isinstance(params, dict):
+    topology, where = tree.value.get("topology"), tree.origin(("topology",)).at(("topology",))
+    if isinstance(topology, list):
+        raise UserError(
+            f"{where}: got a list; save the links or the matrix as a file and name that; {AS_SEQUENCE}"
+        )
+    name, params = value_at(topology, ("name",)), value_at(topology, ("params",)) or {}
+    if not isinstance(name, str) or not isinstance(params, dict) or not (name in OWN_LINKS or is_own(name)):
         return None
-    if name in ("graph_sequence", "mixing_matrix") and given is None:
-        return _planned_nodes(tree, name, params)
-    path = params.get("path")
-    is_file = name == "from_file" and isinstance(path, NamedFile)
-    is_large = is_file and isinstance(path, NamedFile) and path.found.size_bytes > LARGE_BYTES
-    if not (is_file or is_own(name)) or not (given is None or (is_large and type(given) is int)):
+    from topologies import TopologyError
+
+    try:
+        if isinstance(name, Reference):
+            name = topology["name"] = _as_graph(name)
+        overlay = _overlay(name, params, given)
+    except TopologyError as error:
+        is_container = isinstance(name, Reference) and isinstance(name.target, (list, tuple, dict))
+        raise UserError(f"{where}: {error}{f'; {AS_SEQUENCE}' * is_container}") from error
+    if overlay is None:
         return None
+    return _within_bounds(len(overlay), f"{where}: {params.get('path', 'the graph')} has {len(overlay):_} nodes")
+
+
+def _as_graph(name: Reference) -> Reference:
+    """Return a networkx graph in place of a container of links, and a graph or function as it is."""
     import networkx as nx
 
-    from topologies import TopologyError
-    from topologies.files import from_file, load_overlay
-    from topologies.overlays import as_overlay
+    from topologies.objects import as_graph
 
-    where = tree.origin(("topology",)).at(("topology",))
-    try:
-        if is_file:
-            options: Any = bind_rest("topology.params", from_file, params, ("n", "rng"))
-            count = len(load_overlay(most_nodes=given or MOST, **options.keywords))
-        elif isinstance(graph := _ready(name), nx.Graph):
-            count = len(as_overlay(graph, "the graph", **graph_options(params)))
-        else:
+    given = name.target
+    is_ready = isinstance(given, nx.Graph) or (callable(given) and not isinstance(given, Collection))
+    return name if is_ready else Reference(as_graph(given, "the graph"))
+
+
+def _overlay(name: str, params: dict[str, Any], given: Any) -> Sized | None:
+    """Return the user's overlay, if the number of peers is not `given` or its file is large."""
+    import networkx as nx
+
+    from topologies import TOPOLOGIES, files, mixing_matrices, overlays, sequences
+
+    file = params.get("path") if name == "from_file" else None
+    is_large = isinstance(file, NamedFile) and file.found.size_bytes > LARGE_BYTES
+    if given is not None and not (is_large and type(given) is int):
+        return None
+    if name not in OWN_LINKS:
+        if not isinstance(graph := _ready(name), nx.Graph):
             return None
-    except TopologyError as error:
-        raise UserError(f"{where}: {error}") from error
-    return _within_bounds(count, f"{where}: {path if is_file else 'the graph'} has {count:_} nodes")
-
-
-def _planned_nodes(tree: Tree, name: str, params: dict[str, Any]) -> int:
-    """Return how many nodes a sequence of graphs or a mixing matrix has."""
-    from topologies import TOPOLOGIES, TopologyError
-    from topologies.mixing_matrices import read_mixing
-    from topologies.sequences import read_sequence
-
-    where = tree.origin(("topology",)).at(("topology",))
+        return overlays.as_overlay(graph, "the graph", **graph_options(params))
     options: Any = bind_rest("topology.params", TOPOLOGIES[name], params, ("n", "rng"))
-    read: Any = read_sequence if name == "graph_sequence" else read_mixing
-    try:
-        count = len(read(**options.keywords))
-    except TopologyError as error:
-        raise UserError(f"{where}: {error}") from error
-    return _within_bounds(count, f"{where}: has {count:_} nodes")
+    if name == "from_file":
+        return files.load_overlay(most_nodes=given or MOST, **options.keywords)
+    read: Any = sequences.read_sequence if name == "graph_sequence" else mixing_matrices.read_mixing
+    overlay: Sized = read(**options.keywords)
+    return overlay
 
 
 def _ready(name: str) -> Any:

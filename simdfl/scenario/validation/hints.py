@@ -49,19 +49,20 @@ SETTINGS = {
     "learning.privacy.dp.noise_multiplier: $": "sigma dp_sigma dp_noise noise_scale",
     "learning.privacy.dp.clip: $": "l2_norm_clip dp_clip",
     "topology.name: $": "graph overlay",
-    "network.loss: $": "packet_loss packet_loss_rate loss_rate drop_rate packet_drop drop_prob drop_probability",
+    "network.loss: $": "loss packet_loss packet_loss_rate loss_rate drop_rate packet_drop drop_prob "
+    "drop_probability",
     "network.uplink_mbps: $": "uplink upload upload_speed upload_bandwidth uplink_bandwidth",
     "network.downlink_mbps: $": "downlink download download_speed download_bandwidth downlink_bandwidth",
     "chain.block_time_s: $": "block_time block_interval block_period slot_time slot_duration seconds_per_slot",
     "chain.finality_blocks: $": "confirmations block_confirmations finality finality_depth",
     "chain.gas_limit: $": "block_gas_limit",
-    "TRAINER: $": "optimiser optim opt client_optimiser local_optimiser",
+    "TRAINER.name: $": "optimiser optim opt client_optimiser local_optimiser",
     "TRAINER.learning_rate: $": "lr learning_rate client_lr client_learning_rate local_lr local_learning_rate "
     "inner_lr",
     "TRAINER.schedule: $": "scheduler lr_scheduler lr_schedule",
     "TRAINER.schedule: {name: step, params: {every: 1, factor: $}}": "lr_decay learning_rate_decay lr_gamma",
     "TRAINER.schedule: {name: warm_up, params: {steps: $}}": "warmup warmup_steps num_warmup_steps",
-    "learning.optimiser: $": "server_optimiser server_opt outer_optimiser",
+    "learning.optimiser.name: $": "server_optimiser server_opt outer_optimiser",
     "learning.optimiser.learning_rate: $": "server_lr server_learning_rate outer_lr global_lr",
     "learning.local_steps.epochs: $": "local_epochs epochs num_epochs n_epochs max_epochs num_local_epochs "
     "client_epochs local_ep E",
@@ -94,7 +95,6 @@ REASONS = {
     "fraction_evaluate min_evaluate_clients": "the model is always evaluated on the whole test set",
     "min_available_clients": "all peers.count clients are there from the start",
     "seeds": "a scenario has one seed; to compare several, list them in a sweep",
-    "probability prob chance": "a group of peers acts in every period-th step; give its period",
     "pre_aggregator pre_aggregators pre_aggregation pre_agg": "a pre-aggregator leads to the aggregator, as in "
     "protocol.rule: {name: nnm, then: {name: median}}",
     "iid non_iid niid": "learning.partition names the split, such as iid or dirichlet",
@@ -127,6 +127,8 @@ AMOUNTS = {
     "learning.model.params": "learning.nominal_parameters: $",
 }
 """By key, what to write in place of a number or a unit that it does not take."""
+CHANCES = ("probability", "prob", "p", "chance")
+"""Words for how often a group of peers acts."""
 ALGORITHMS = ("fedavg", "fedprox", "fedadam", "fedyogi", "fedadagrad")
 """Taken for protocols, but settings of a server."""
 PEER_COLUMNS = ("peers.device", "network.uplink_mbps", "network.downlink_mbps", "network.bandwidth")
@@ -161,25 +163,24 @@ def for_key(tree: Tree, path: Path) -> str:
     section, word, value = path[:-1], str(path[-1]), value_at(tree.value, path)
     if meant := match(word, _parameters(tree, section)):
         return _filled(f"{_INSTEAD}{dotted((*section, 'params', meant))}: $", tree, value)
-    # Another tool's section, such as server: {num_rounds: 3}, is told by its keys.
-    inside = value.items() if isinstance(value, dict) else ()
-    hints = (_for_word(tree, section, str(key), item) for key, item in [(word, value), *inside])
-    return next(filter(None, hints), "")
-
-
-def _for_word(tree: Tree, section: Path, word: str, value: Any) -> str:
-    stem, _, ending = word.lower().replace("-", "_").rpartition("_")
-    if fold(stem) in _BY_WORD and ending in UNITS and is_amount(value):
-        word, value = stem, f"{value} {UNITS[ending]}" if is_number(value) else value
-    hint = _BY_WORD.get(fold(word), "")
     if section[:1] and section[0] in GROUPS:  # no key elsewhere is about one group of peers
-        return hint if "period" in hint else ""
-    if hint and (not isinstance(value, dict) or hint.endswith(("TRAINER: $", "optimiser: $"))):
-        return _filled(hint, tree, value)
+        return ", as a group acts on a schedule; give its period" if match(word, CHANCES) else ""
+    # Another tool's section is told by its key, as in --set server.num_rounds=3.
+    is_section = isinstance(value, dict) and len(value) == 1
+    if hint := _from_tables(tree, section, *(next(iter(value.items())) if is_section else (word, value))):
+        return hint
     if key := _nearest_key(section, word):
         return _filled(f"{_INSTEAD}{key}: $", tree, value)
-    # Under learning, dropout is a layer and no fault.
-    return "" if section[:1] == ("learning",) else _as_name(word)
+    return "" if section[:1] == ("learning",) else _as_name(word)  # there, dropout is a layer and no fault
+
+
+def _from_tables(tree: Tree, section: Path, word: Any, value: Any) -> str:
+    stem, _, ending = str(word).lower().replace("-", "_").rpartition("_")
+    if fold(stem) in _BY_WORD and ending in UNITS and is_amount(value):
+        word, value = stem, f"{value} {UNITS[ending]}" if is_number(value) else value
+    hint = "" if isinstance(value, dict) else _filled(_BY_WORD.get(fold(str(word)), ""), tree, value)
+    # Deep in one section, a word means nothing in another.
+    return hint if len(section) < 2 or dotted(section[:2]) in hint else ""
 
 
 def _nearest_key(section: Path, word: str) -> str:

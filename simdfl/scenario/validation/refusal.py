@@ -73,7 +73,8 @@ def _explain(detail: ErrorDetails, tree: Tree, root: Schema | None) -> Iterator[
     elif detail["type"] == "extra_forbidden":
         yield path, partial(_unknown_key, tree, path, root)
     elif detail["type"] == "missing":
-        yield path, partial(_missing, detail, path, root)
+        if not any(str(key).startswith(f"{path[-1]}:") for key in detail["input"]):  # else that key tells why
+            yield path, partial(_missing, path, root)
     else:
         yield path, lambda: _wrong_value(detail, path, root) + (for_value(tree, path) if root is None else "")
 
@@ -97,9 +98,7 @@ def _unknown_key(tree: Tree, path: Path, root: Schema | None) -> str:
     return f"unknown key{nearest(str(path[-1]), known)}; known keys: {', '.join(known)}{parameters}"
 
 
-def _missing(detail: ErrorDetails, path: Path, root: Schema | None) -> str:
-    if any(str(key).startswith(f"{path[-1]}:") for key in detail["input"]):
-        return "is missing, as YAML needs a space after each colon"
+def _missing(path: Path, root: Schema | None) -> str:
     schema = schema_at(path, root)
     choices = f" as {allowed(path, root=root)}" if "enum" in schema else ""
     return f"is missing; add it{choices} ({schema.get('description', '')})"

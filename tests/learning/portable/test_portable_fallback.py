@@ -15,7 +15,7 @@ from simdfl.learning.partitioning import partitioners
 from simdfl.learning.portable.compiling import portable
 from simdfl.notices import SimdflNotice
 from simdfl.scenario.from_python import plan_given
-from simdfl.scenario.load import SHIPPED, load
+from simdfl.scenario.load import SHIPPED, load, loads, published
 from simdfl.scenario.resolve.defaults import ALWAYS_PORTABLE
 
 DEMO = "byzantine_30pct"
@@ -47,8 +47,9 @@ def test_what_portable_might_refuse_makes_the_demo_and_its_baselines_exact(chang
 def test_portable_stays_with_shipped_parts_and_where_the_user_has_written_it(tmp_path):
     edited = tmp_path / f"{DEMO}.yaml"
     shutil.copy(SHIPPED / edited.name, edited)
-    assert arithmetics(load(edited, CHANGES[:1])) == {"exact"}
     edited.write_text(edited.read_text().replace("seed: 1", "seed: 2"))
+    assert arithmetics(load(edited, CHANGES[:1])) == {"exact"}
+    edited.write_text(edited.read_text().replace("prefer_portable", "portable"))
     for loaded in (
         load(DEMO, ["learning.model.name=CNN", "learning.compression.name=top_k", "learning.partition=iid"]),
         load(DEMO, [CHANGES[0], "protocol.arithmetic.name=portable"]),
@@ -66,6 +67,15 @@ def test_a_baseline_falls_back_alone_unless_it_asks_for_portable():
     assert loaded.baselines["unverified"].protocol.arithmetic.name == "exact"
     asked = load(DEMO, [change, "baselines.unverified.protocol.arithmetic.name=portable"])
     assert arithmetics(asked) == {"portable"}
+
+
+def test_a_baseline_follows_its_scenario_to_exact_as_their_initial_weights_must_agree():
+    assert arithmetics(load(DEMO, [CHANGES[0], "baselines.unverified.learning.dataset.name=digits"])) == {"exact"}
+
+
+def test_a_stored_scenario_gives_its_baselines_their_arithmetic_again():
+    loaded = load(DEMO, [f"baselines.unverified.{CHANGES[0]}"])
+    assert loads(published(loaded.scenario, loaded.derived)).baselines == loaded.baselines
 
 
 def test_a_sweep_of_the_demo_falls_back_by_point_and_says_so():

@@ -186,10 +186,9 @@ def test_without_two_active_peers_the_remaining_steps_are_skipped():
         {"protocol.params.samples": 0},
     ],
 )
-def test_a_refusal_names_its_key_and_carries_an_edit_that_runs(changes):
-    with pytest.raises(UserError, match=next(iter(changes))) as refusal:
+def test_a_refusal_names_its_key_and_what_is_needed(changes):
+    with pytest.raises(UserError, match=f"{next(iter(changes))}: a committee needs"):
         world_of("committee", SMALL, changes)
-    world_of("committee", SMALL, refusal.value.cure)
 
 
 @pytest.mark.parametrize("kind", [Committee, CommitteeContract])

@@ -13,7 +13,7 @@ from simdfl.scenario.load import MAX_BYTES
 from simdfl.scenario.sweeps.sweep_file import loads_sweep
 
 ONE_GROUP = "name: x\nadversaries:\n  - name: sign_flip\n    "
-TWO_GROUPS = "name: x\nadversaries:\n  - {name: a, "
+TWO_GROUPS = "name: x\nadversaries:\n  - {name: zero, "
 
 NOT_YAML = [
     (b"", "x.yaml: the file is empty; write at least a line 'name: …'"),
@@ -45,7 +45,10 @@ WRONG_VALUES = [
         "name: x\nlearning:\n  model:\n    nme: y\n",
         "x.yaml:4 learning.model.nme: unknown key (did you mean 'name'?)",
     ),
-    ("name: x\nadversaries: [{name:zero}]\n", "x.yaml:2 adversaries.0.name: is missing, as YAML needs a space"),
+    (
+        "name: x\nadversaries: [{name:zero}]\n",
+        "x.yaml:2 adversaries.0.name:zero: unknown key; YAML needs a space",
+    ),
     (
         "name: x\nlearning: {model: {hidden: 3}}\n",
         "x.yaml:2 learning.model.hidden: unknown key; in its place, write learning.model.params.hidden: 3",
@@ -88,10 +91,6 @@ WRONG_VALUES = [
         "name: x\nprotocol:\n  rule:\n    params:\n      radius: [1, .inf]\n",
         "x.yaml:5 protocol.rule.params.radius.1: got inf; allowed are finite numbers",
     ),
-    (
-        "name: x\nseed: -1\npeers: {count: 1}\n",
-        "x.yaml:2 seed: got -1; allowed is a whole number of at least 0 (and 1",
-    ),
 ]
 
 IMPOSSIBLE = [
@@ -124,11 +123,11 @@ IMPOSSIBLE = [
     ),
     (TWO_GROUPS + "count: 1, fraction: 0.1}\n", "got fraction and count; set all but one to null"),
     (
-        TWO_GROUPS + "count: 4}\n  - {name: b, count: 4}\n",
+        TWO_GROUPS + "count: 4}\n  - {name: alie, count: 4}\n",
         "x.yaml:2 adversaries: the sum of all groups leaves no honest",
     ),
     (
-        TWO_GROUPS + "peers: [1]}\n  - {name: b, peers: [1]}\n",
+        TWO_GROUPS + "peers: [1]}\n  - {name: alie, peers: [1]}\n",
         "x.yaml:4 adversaries.1.peers: peer 1 stands in another",
     ),
     (

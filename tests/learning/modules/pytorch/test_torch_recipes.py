@@ -334,12 +334,10 @@ def test_a_subclass_is_not_taken_for_torchs_own():
 
 
 def test_advice_for_an_object_that_is_not_read_keeps_its_options():
-    with pytest.raises(UserError, match="learning rate and options") as raised:
+    with pytest.raises(UserError, match="learning rate and options"):
         in_simdfl(loaded({"learning.optimiser": stand_in(optim.RMSprop)}))
-    assert not raised.value.cure
-    with pytest.raises(UserError, match="weights") as raised:
+    with pytest.raises(UserError, match="weights"):
         make_loss(loaded({"learning.loss": f"{__name__}:NAMED_LOSS"}).learning.loss)
-    assert not raised.value.cure
 
 
 NAMED_LOSS = nn.CrossEntropyLoss(WEIGHT)

@@ -178,7 +178,7 @@ def test_an_optimiser_of_torch_names_its_equivalent(given, words):
 def test_each_equivalent_exists(name):
     with pytest.raises(UserError) as raised:
         make_optimiser(getattr(torch.optim, name), {})
-    equivalent = raised.value.cure["optimiser.name"]
+    equivalent = str(raised.value).partition("; use ")[2].split()[0]
     assert equivalent.rpartition(":")[2] == name.lower()
     assert "learning_rate" in parameters_of(find_optimiser("optimiser", equivalent, OPTIMISERS))
 

@@ -119,10 +119,11 @@ def test_inversion_exports_the_module_and_leaves_the_run_as_it_is():
 def test_a_refused_export_names_torch_where_the_run_allows_it():
     with pytest.raises(UserError, match="takes a branch") as raised:
         model_for(Branching, {"learning.passes": "jax"})
-    assert model_for(Branching, raised.value.cure).is_native
+    assert str(raised.value).endswith("set learning.passes: torch")
+    assert model_for(Branching, {"learning.passes": "torch"}).is_native
     with pytest.raises(UserError, match="by sample needs JAX") as raised:
         model_for(Branching, DP)
-    assert not raised.value.cure
+    assert "learning.passes" not in str(raised.value)
 
 
 def own_jax_model(input_shape, n_classes):
@@ -151,7 +152,7 @@ def test_an_export_that_differs_on_one_real_sample_is_refused():
     tokens[13] = 5
     with pytest.raises(UserError, match=r"another output in JAX.*training samples") as raised:
         simulate(Hashing, {"learning.passes": "jax"}, tokens)
-    assert raised.value.cure == {"learning.passes": "torch"}
+    assert str(raised.value).endswith("set learning.passes: torch")
 
 
 def test_an_export_that_differs_only_with_the_final_weights_gets_a_notice(monkeypatch):

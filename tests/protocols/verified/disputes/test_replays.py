@@ -348,7 +348,8 @@ def test_what_replays_cannot_protect_is_refused_with_the_cure(change, cure):
         others.append("protocol.checks=0")  # these would be refused first
     with pytest.raises(UserError, match=r"protocol\.replay_steps") as caught:
         build_small(*REPLAYS, TOP_K, *others, change)
-    assert caught.value.cure == cure
+    [(key, value)] = cure.items()
+    assert f"use {key}: {value}," in str(caught.value)
 
 
 @pytest.mark.parametrize(

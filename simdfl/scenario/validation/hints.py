@@ -27,7 +27,7 @@ BOTH_DIRECTIONS = "network.uplink_mbps: $ and network.downlink_mbps: $"
 SETTINGS = {
     "protocol.steps: $": "max_steps total_steps training_steps train_steps nb_training_steps "
     "communication_rounds comm_rounds comm_round global_rounds global_epochs total_rounds max_rounds fl_rounds "
-    "num_iterations max_iter max_iters n_iter iters",
+    "num_iterations max_iter max_iters n_iter iters rounds num_rounds num_server_rounds",
     "protocol.rule.name: $": "agg aggregator_name aggregation_method robust_aggregator gar",
     "protocol.participation: $": "fraction_fit fraction_train client_fraction sample_fraction frac C "
     "participation_rate client_sampling client_sampling_rate join_ratio",

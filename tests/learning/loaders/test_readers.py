@@ -56,7 +56,7 @@ def test_a_path_a_list_and_a_dict_get_the_same_reader_and_samples(tmp_path, kind
     alone, listed, by_site = map(scenario_of, (files["bern"], list(files.values()), files))
     assert [one.learning.dataset.name for one in (alone, listed, by_site)] == [reader] * 3
     assert listed.peers.count == by_site.peers.count
-    assert (by_site.peers.count == 2) == (reader != "leaf")
+    assert by_site.peers.count == 2
     of_list, of_dict = (load(given, {"peers.count": 2})[0] for given in (list(files.values()), files))
     assert np.array_equal(of_list.x_train, of_dict.x_train)
     assert of_list.user_names == of_dict.user_names == ("bern", "chur")

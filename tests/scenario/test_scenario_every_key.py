@@ -150,7 +150,7 @@ def decay_groups(optimiser, beside):
 TRIALS = {
     "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
-    "protocol.verification": Trial("auto"),
+    "protocol.verification": Trial("auto", protocols=("verified",)),  # it only chooses the defaults of others
     "protocol.spare_steps": Trial(2),
     "protocol.clip_radius": Trial(100),
     "protocol.max_deviation": [Trial(20.0), Trial(1e-3)],
@@ -346,7 +346,9 @@ def outcome(protocol, *batches):
     try:
         scenario = load_given(BASE, {"protocol.name": protocol} | ONLY_IN.get(protocol, {}), None, ()).scenario
         for changes in map(json.loads, batches):
-            scenario = load_given(scenario.model_dump(exclude_unset=True), changes, None, ()).scenario
+            stated = scenario.model_dump(exclude_unset=True)
+            stated["protocol"]["verification"] = scenario.protocol.verification  # no dump has it
+            scenario = load_given(stated, changes, None, ()).scenario
         world = build(scenario)
         result = world.run()
     except UserError as error:

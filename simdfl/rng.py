@@ -14,6 +14,8 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.random.bit_generator import ISeedSequence
 
+from simdfl.errors import UserError
+
 
 def _address(name: str, parts: tuple[str | int, ...]) -> bytes:
     """Encode an address injectively: each piece carries its type and length."""
@@ -77,3 +79,20 @@ class Rng:
         """Return a fresh generator for this address (Philox, keyed by :meth:`key`)."""
         key = np.frombuffer(self.key(name, *parts)[:16], dtype="<u8").astype(np.uint64)
         return np.random.Generator(np.random.Philox(_Key(key)))  # type: ignore[arg-type]
+
+
+class Portable:
+    """Marks the root seeds and generators of the portable arithmetic."""
+
+
+def is_portable(rng: object) -> bool:
+    """Return whether what is made with this root seed or generator must have the same bits on every machine."""
+    return isinstance(rng, Portable)
+
+
+def not_portable(what: str, cure: str) -> UserError:
+    """Return the refusal of something whose bits depend on the machine or on a library's version."""
+    return UserError(
+        f"protocol.arithmetic.name: with portable, {what} would not give the same bits on every machine; {cure}, "
+        "or use exact"
+    )

@@ -16,10 +16,10 @@ from typing import Any
 import networkx as nx
 import numpy as np
 
-from simdfl.tabular import Table, key_of
-from simdfl.tabular.layout import are_units, is_rule, with_units, without_footer
-from simdfl.tabular.numerals import is_missing, is_number, is_quantity
-from simdfl.tabular.rows import SAMPLE_ROWS, Row, split_rows, stated_separator
+from simdfl.data.tabular import Table, key_of
+from simdfl.data.tabular.layout import are_units, is_rule, with_units, without_footer
+from simdfl.data.tabular.numerals import is_missing, is_number, is_quantity
+from simdfl.data.tabular.rows import SAMPLE_ROWS, Row, split_rows, stated_separator
 from topologies.errors import TopologyError, require, too_large
 
 HEAD_ROWS = 20_000

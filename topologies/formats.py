@@ -14,8 +14,9 @@ from typing import Any, Literal
 import networkx as nx
 import numpy as np
 
+from simdfl.data.files.packing import decode, unpack
+from simdfl.data.tabular import read_matrix, read_table
 from simdfl.errors import UserError
-from simdfl.tabular import decode, read_matrix, read_table, unpack
 from topologies.dot import read_dot
 from topologies.edge_lists import from_matrix, is_adjacency, read_adjacency_list, read_edge_list
 from topologies.errors import TopologyError, require, too_large

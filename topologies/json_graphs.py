@@ -8,7 +8,7 @@ from typing import Any
 import networkx as nx
 import numpy as np
 
-from simdfl.tabular.json_tables import read_json_table
+from simdfl.data.files.json_tables import read_json_table
 from topologies.edge_lists import from_matrix, named_ends, names_ends
 from topologies.errors import TopologyError, require
 from topologies.nested_lists import from_neighbours, lists_neighbours

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Literal
 
-from simdfl.tabular.units import SECONDS, split_unit
+from simdfl.data.tabular.units import SECONDS, split_unit
 
 Kind = Literal["round_trip", "one_way"]
 

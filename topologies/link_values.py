@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from simdfl.tabular import numerals
-from simdfl.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
+from simdfl.data.tabular import numerals
+from simdfl.data.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
 from topologies.errors import require, unknown
 from topologies.latency_names import is_latency, kind_in, preference
 

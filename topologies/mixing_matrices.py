@@ -7,9 +7,10 @@ from typing import Any
 import networkx as nx
 import numpy as np
 
+from simdfl.data.files.json_tables import is_json, read_json_table
+from simdfl.data.files.packing import decode, unpack
+from simdfl.data.tabular import read_matrix
 from simdfl.errors import UserError
-from simdfl.tabular import decode, read_matrix, unpack
-from simdfl.tabular.json_tables import is_json, read_json_table
 from topologies.errors import TopologyError, require
 from topologies.files import checked, object_or_file, read_file
 from topologies.formats import NPY, read_array

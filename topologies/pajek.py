@@ -12,7 +12,7 @@ from typing import Any
 
 import networkx as nx
 
-from simdfl.tabular.numerals import is_number
+from simdfl.data.tabular.numerals import is_number
 from topologies.errors import TopologyError, require
 from topologies.link_values import Link
 from topologies.sizes import check_links, check_nodes

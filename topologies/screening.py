@@ -12,10 +12,10 @@ from typing import BinaryIO
 
 import numpy as np
 
+from simdfl.data.files.packing import PIECE_BYTES, unpacking
+from simdfl.data.files.parquet import PARQUET, parquet_shape
+from simdfl.data.files.sizes import check_size, too_large
 from simdfl.errors import UserError
-from simdfl.tabular.parquet import PARQUET, parquet_shape
-from simdfl.tabular.rows import PIECE_BYTES, unpacking
-from simdfl.tabular.sizes import check_size, too_large
 from topologies.errors import TopologyError
 from topologies.formats import LINK_MARKS, NPY, format_of, links_in
 from topologies.sizes import FILE_BYTES, check_links

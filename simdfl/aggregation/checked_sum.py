@@ -29,8 +29,8 @@ from math import frexp, fsum, ldexp, sqrt
 import numpy as np
 
 from simdfl.aggregation.same_bits import factors_and_lengths
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest, sha256, xof
+from simdfl.support.canonical_bytes import canonical_float32
 from simdfl.units import HASH_BYTES
 
 ROWS = 8

@@ -13,8 +13,8 @@ import numpy as np
 from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.reading import MAX_JSON_BYTES, open_file, parse_json, read_bytes, size_of
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine.evaluation import for_inference
 from simdfl.learning.model import Model
 from simdfl.learning.pretrained.checkpoints import read_tensors

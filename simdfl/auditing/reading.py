@@ -21,8 +21,8 @@ import numpy as np
 
 from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Damaged, Unusable
-from simdfl.crypto.encoding import from_canonical_float32
 from simdfl.errors import CryptoError
+from simdfl.support.canonical_bytes import from_canonical_float32
 from simdfl.support.nesting import TEXT as TEXT
 from simdfl.support.nesting import is_deeper
 

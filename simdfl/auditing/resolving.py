@@ -18,9 +18,9 @@ from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.provided import Provided
 from simdfl.auditing.reading import read_provenance
+from simdfl.data.readers import READERS
 from simdfl.errors import on_one_line
 from simdfl.inputs.named_files import data_folder, with_copies
-from simdfl.inputs.readers import READERS
 from simdfl.learning.modules.making import framework_of
 from simdfl.learning.own_sources import Keys, own_names
 from simdfl.learning.pretrained.hub import BASES, COMMIT, Repository

@@ -43,7 +43,7 @@ from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import as_vector, open_file
 from simdfl.auditing.replaying import Replaying, with_earlier_updates
-from simdfl.learning.data import IGNORED
+from simdfl.data.dataset import IGNORED
 
 ROUNDING = 1e-4
 """Tolerance for CenteredClip's distance from its fixed point, relative to the norms of its inputs."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from contracts_model.incentives import MINUTE_WEI, derive_deposit
 from simdfl.auditing.inspection import Outcome
 from simdfl.crypto.beacon import COMMIT_SCHEMES
-from simdfl.inputs.readers import READERS
+from simdfl.data.readers import READERS
 from simdfl.scenario.applicability import can_convict
 
 THIRD_PERCENT = 33

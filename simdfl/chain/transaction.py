@@ -7,8 +7,8 @@ from functools import cached_property, lru_cache
 from typing import Any
 
 from contracts_model import Call, Event
-from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
+from simdfl.support.canonical_bytes import Writer
 from simdfl.units import SIGNATURE_BYTES
 
 CONSTRUCTOR = "constructor"

@@ -13,8 +13,8 @@ import psutil
 
 from simdfl import __version__
 from simdfl.chain.compiled.contract import INSTALL, has_evm
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError, on_one_line
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine import backend
 from simdfl.learning.engine.gradients import GradientEngine, shake
 from simdfl.learning.models import make_model

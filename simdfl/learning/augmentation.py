@@ -16,9 +16,9 @@ import jax.numpy as jnp
 import numpy as np
 from jax import Array, lax
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.loaders.image_arrays import MOST_CHANNELS
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.image_arrays import MOST_CHANNELS
 from simdfl.learning.own_augmentation import KEY, checked_function
 from simdfl.plugins.registry import bind, find, is_own
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.notices import CONSTANT_INPUTS, TEST_IN_TRAINING, Notice, as_notice
 from simdfl.rng import Rng
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from simdfl.inputs.readers import READERS
+from simdfl.data.readers import READERS
+from simdfl.data.splitting import TEST_FRACTION
 from simdfl.learning.augmentation import AUGMENTATIONS
 from simdfl.learning.datasets import DATASETS
-from simdfl.learning.loaders.splitting import TEST_FRACTION
 from simdfl.learning.losses import LOSS_MAKERS
 from simdfl.learning.models import MODELS
 from simdfl.learning.optimisation.compression import COMPRESSIONS

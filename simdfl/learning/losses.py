@@ -15,8 +15,8 @@ import jax.numpy as jnp
 import numpy as np
 from jax import Array, lax
 
+from simdfl.data.dataset import IGNORED
 from simdfl.errors import UserError, wrong_return
-from simdfl.learning.data import IGNORED
 from simdfl.learning.portable import functions
 from simdfl.learning.torch_equivalents import refuse_torch_loss
 from simdfl.plugins.registry import bind, bind_rest, find, is_own

@@ -11,7 +11,7 @@ import numpy as np
 from simdfl.crypto.groups import get_group
 from simdfl.crypto.hashing import sha256
 from simdfl.crypto.signatures import Keypair, recover
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.devices import DeviceProfile
 from simdfl.learning.engine import backend
 from simdfl.learning.engine.gradients import GradientEngine

@@ -15,9 +15,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.loaders.texts import Text
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.texts import Text
 from simdfl.rng import Rng
 
 Records = tuple[np.ndarray, np.ndarray]

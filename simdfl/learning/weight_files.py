@@ -16,8 +16,8 @@ from pathlib import Path
 
 import numpy as np
 
+from simdfl.data.files.array_names import NPY
 from simdfl.errors import UserError
-from simdfl.inputs.array_names import NPY
 from simdfl.inputs.given_weights import tensors_in
 from simdfl.inputs.named_files import NamedFile
 from simdfl.learning.model import Model

@@ -11,11 +11,11 @@ from typing import Any
 
 import numpy as np
 
+from simdfl.data.files.json_tables import is_json, read_json_table
+from simdfl.data.tabular import Table, from_columns, key_of, read_table
+from simdfl.data.tabular.numerals import is_missing
+from simdfl.data.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
 from simdfl.errors import UserError
-from simdfl.tabular import Table, from_columns, key_of, read_table
-from simdfl.tabular.json_tables import is_json, read_json_table
-from simdfl.tabular.numerals import is_missing
-from simdfl.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
 from topologies.objects import as_content
 from topologies.overlays import listed
 

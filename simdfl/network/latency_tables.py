@@ -10,15 +10,16 @@ from typing import Any, BinaryIO
 
 import numpy as np
 
+from simdfl.data.files.json_tables import is_json, read_json_table
+from simdfl.data.files.packing import decode, unpack, unpacking
+from simdfl.data.files.parquet import PARQUET, is_parquet, parquet_head, parquet_shape
+from simdfl.data.files.sizes import check_size
+from simdfl.data.tabular import Table, from_columns, key_of, read_matrix, read_table
+from simdfl.data.tabular.matrix import matrix_in
+from simdfl.data.tabular.numerals import is_missing, is_quantity
+from simdfl.data.tabular.rows import find_separator, split_rows
+from simdfl.data.tabular.units import SECONDS, scale, split_unit
 from simdfl.errors import UserError
-from simdfl.tabular import Table, decode, from_columns, key_of, read_matrix, read_table, unpack
-from simdfl.tabular.json_tables import is_json, read_json_table
-from simdfl.tabular.matrix import matrix_in
-from simdfl.tabular.numerals import is_missing, is_quantity
-from simdfl.tabular.parquet import PARQUET, is_parquet, parquet_head, parquet_shape
-from simdfl.tabular.rows import find_separator, split_rows, unpacking
-from simdfl.tabular.sizes import check_size
-from simdfl.tabular.units import SECONDS, scale, split_unit
 from topologies.edge_lists import named_ends, names_ends
 from topologies.latency_names import EXTREME, TYPICAL, Kind, is_latency, kind_in, preference
 from topologies.link_values import LONGEST_S

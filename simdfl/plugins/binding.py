@@ -61,7 +61,7 @@ def bind(
         raise UserError(f"{section}: {place_of(factory)} must take ({', '.join(given)})") from None
     offered = {key: value for key, value in parameters_of(factory).items() if key not in given}
     # simdfl's own readers take a file's content from memory, so it needs no copy on disk.
-    is_ours = str(getattr(factory, "__module__", "")).startswith("simdfl.learning.")
+    is_ours = str(getattr(factory, "__module__", "")).startswith(("simdfl.data.", "simdfl.learning."))
     files = {
         key: params[key]
         for key in DATA_FILES

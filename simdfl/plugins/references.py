@@ -15,12 +15,12 @@ from functools import cached_property, partial
 from numbers import Integral
 from typing import Any
 
+from simdfl.data.libraries.loaded_samples import read_once
+from simdfl.data.sites import natural_key
 from simdfl.errors import UserError
 from simdfl.inputs.given_weights import as_weight_file
-from simdfl.inputs.loaded_samples import read_once
 from simdfl.inputs.open_files import is_file_like, path_of
 from simdfl.inputs.sequences import is_sequence
-from simdfl.inputs.sites import natural_key
 from simdfl.plugins.own_code import own_modules
 from simdfl.plugins.spelling import match
 

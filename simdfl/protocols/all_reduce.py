@@ -11,7 +11,6 @@ from functools import partial
 
 import numpy as np
 
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.kernel.actor import Life
 from simdfl.learning.optimisation.compression import bounded
@@ -19,6 +18,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.peer import Seat
 from simdfl.protocols.baseline import BaselineJob, BaselinePeer
 from simdfl.protocols.parts import filled_entries, make_aggregate, own_first, part_size, split_parts
+from simdfl.support.canonical_bytes import canonical_float32
 from simdfl.support.memo import Memo
 
 

@@ -10,7 +10,6 @@ from collections.abc import Callable
 import numpy as np
 
 from simdfl.aggregation.buffer import RowBuffer
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel import Actor, Environment
 from simdfl.kernel.actor import Life
@@ -19,6 +18,7 @@ from simdfl.learning.optimisation.compression import bounded
 from simdfl.network import Message, Network, Traffic
 from simdfl.protocols.baseline import BaselineJob, BaselinePeer
 from simdfl.protocols.server_rules import ServerRules
+from simdfl.support.canonical_bytes import canonical_float32
 
 
 class ServerPeer(BaselinePeer):

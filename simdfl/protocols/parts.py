@@ -16,10 +16,10 @@ from contracts_model.merkle import merkle_root
 from simdfl.aggregation.clipping import centered_clip
 from simdfl.aggregation.rows import is_usable
 from simdfl.aggregation.weights import Listener, listening, of_all_rows
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest, sha256, xof
 from simdfl.learning.optimisation.compression import bounded
 from simdfl.learning.sizes import SizeModel
+from simdfl.support.canonical_bytes import canonical_float32
 from simdfl.support.memo import Memo, Shared
 from simdfl.support.store import NOTHING, Nothing
 

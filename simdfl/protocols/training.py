@@ -15,7 +15,6 @@ from weakref import WeakValueDictionary
 
 import numpy as np
 
-from simdfl.crypto.encoding import canonical_values
 from simdfl.crypto.hashing import digest_of_pieces
 from simdfl.errors import UserError
 from simdfl.learning.engine.gradients import Evaluation, GradientEngine, GradientHandle
@@ -33,6 +32,7 @@ from simdfl.learning.privacy.mechanism import CentralNoise
 from simdfl.learning.sampling import BatchSeed, batch_indices, batch_seed, stretch_seed
 from simdfl.learning.sizes import SizeModel
 from simdfl.rng import Rng
+from simdfl.support.canonical_bytes import canonical_values
 from simdfl.support.memo import Memo
 
 SHOWN_PLACES = 3

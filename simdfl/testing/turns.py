@@ -8,7 +8,7 @@ from functools import cache, cached_property
 
 import numpy as np
 
-from simdfl.learning.data import Dataset, make_synthetic
+from simdfl.data.dataset import Dataset, make_synthetic
 from simdfl.learning.poison import Poison
 from simdfl.peers.behaviour import Coalition, GradientSource, Turn
 from simdfl.rng import Rng

@@ -18,8 +18,8 @@ import numpy as np
 import pytest
 
 from simdfl import learning
+from simdfl.data.dataset import Dataset
 from simdfl.learning.augmentation import CropFlip
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine import fingerprint, fused_rounds, kernels, local_epochs, native, wide_lanes
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.lazy_steps import StepEngine

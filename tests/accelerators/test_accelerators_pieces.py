@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine import backend, kernels, lanes, local_epochs, memory
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.models import MODELS

@@ -8,11 +8,11 @@ import numpy as np
 import pytest
 
 from adversaries import make_adversary
+from simdfl.data.dataset import make_synthetic
+from simdfl.data.loaders.texts import load_python_reference
 from simdfl.errors import UserError
-from simdfl.learning.data import make_synthetic
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.evaluation import attack_success
-from simdfl.learning.loaders.texts import load_python_reference
 from simdfl.learning.poison import Phrase
 from simdfl.peers.behaviour import Turn
 from simdfl.rng import Rng

@@ -8,9 +8,9 @@ import pytest
 
 import simdfl
 from simdfl.auditing.provided import Provided
+from simdfl.data.dataset import load_digits
 from simdfl.errors import UserError
 from simdfl.learning.augmentation import CropFlip
-from simdfl.learning.data import load_digits
 from simdfl.protocols.node import Node
 from simdfl.scenario.twin import unverified_twin
 from spec.checker import derive

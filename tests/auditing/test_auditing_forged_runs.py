@@ -19,7 +19,6 @@ from simdfl.auditing.report import as_record, as_text, meaning_of
 from simdfl.auditing.weaknesses import LIMITS, limits_of
 from simdfl.chain.client import ChainClient
 from simdfl.chain.history import ChainHistory
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
@@ -27,6 +26,7 @@ from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.job import Job
 from simdfl.results.storage.publication import write_records
 from simdfl.scenario import schema
+from simdfl.support.canonical_bytes import canonical_float32
 from tests.support.audited_run import (
     Forger,
     audit,

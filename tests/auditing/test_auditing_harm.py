@@ -23,8 +23,7 @@ from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_record, as_text, lies_of, quality_of
 from simdfl.auditing.steps import Steps
 from simdfl.auditing.weaknesses import LIMITS
-from simdfl.crypto.encoding import canonical_float32
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.datasets import load_dataset
 from simdfl.learning.models import mlp
 from simdfl.learning.poison import Poison
@@ -33,6 +32,7 @@ from simdfl.results.storage.publication import write_records
 from simdfl.rng import Rng
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
+from simdfl.support.canonical_bytes import canonical_float32
 from simdfl.support.formatting import percent
 from tests.support.audited_run import COMMIT_S, Forger, audit, build_run, left_open, publish
 from tests.support.small_runs import SAMPLING

@@ -15,11 +15,11 @@ from contracts_model.formats import dealing_context, dealing_leaf
 from contracts_model.merkle import merkle_path, merkle_root
 from simdfl.auditing.chain import Chain
 from simdfl.auditing.published import open_published
-from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
 from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.peers.adapters import SeededSecrets
 from simdfl.rng import Rng
+from simdfl.support.canonical_bytes import Writer
 from tests.support.audited_run import Forger, audit, build_run, left_open, publish, run_once
 
 

@@ -21,7 +21,6 @@ from contracts_model.terms import Finding
 from simdfl.auditing.report import as_text
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.peers.behaviour import Byzantine, Turn
@@ -29,6 +28,7 @@ from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.beacon.state import ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.results.storage.publication import write_records
+from simdfl.support.canonical_bytes import canonical_float32
 from simdfl.support.formatting import percent
 from tests.support.audited_run import (
     COMMIT_S,

@@ -16,7 +16,7 @@ from statistics import median
 import numpy as np
 import pandas as pd
 
-from simdfl.learning.loaders.tables import load_table
+from simdfl.data.loaders.tables import load_table
 from simdfl.rng import Rng
 
 ROWS, COLUMNS, TURNS = 500_000, 20, 5

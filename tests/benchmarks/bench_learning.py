@@ -22,7 +22,7 @@ import jax
 import numpy as np
 from byzfl_parts import load_byzfl, make_client
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.kernels import cross_entropy
 from simdfl.learning.models import MODELS

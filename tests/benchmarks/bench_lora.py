@@ -18,7 +18,7 @@ import_module("simdfl")  # it sets the threads of numpy and jax
 
 import numpy as np  # noqa: E402
 
-from simdfl.learning.data import Dataset  # noqa: E402
+from simdfl.data.dataset import Dataset  # noqa: E402
 from simdfl.learning.engine.gradients import GradientEngine  # noqa: E402
 from simdfl.learning.pretrained.lora import Lora, pretrained  # noqa: E402
 from simdfl.learning.pretrained.tokens import load_tokens  # noqa: E402

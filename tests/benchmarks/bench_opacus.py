@@ -43,7 +43,7 @@ def gradient_of(name: str, mode: str | None):
 
 
 def by_simdfl(model, params, x, y):
-    from simdfl.learning.data import Dataset
+    from simdfl.data.dataset import Dataset
     from simdfl.learning.engine import backend
     from simdfl.learning.engine.gradients import GradientEngine
     from simdfl.learning.privacy.local import BySample

@@ -73,7 +73,7 @@ def names(folder):
 
 
 def seconds(folder, name):
-    from simdfl.learning.loaders import pixels
+    from simdfl.data.loaders import pixels
     from simdfl.learning.partitioning.peer_data import load_data
     from simdfl.notices import collecting
     from simdfl.rng import Rng

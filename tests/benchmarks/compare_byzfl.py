@@ -22,8 +22,8 @@ from matplotlib.figure import Figure
 
 import simdfl
 from benchmarks.figures.style import paper_style, png_bytes
+from simdfl.data.loaders.images import load_fashion_mnist
 from simdfl.inputs.named_files import data_folder
-from simdfl.learning.loaders.images import load_fashion_mnist
 from simdfl.results.storage.spreadsheets import csv_bytes
 
 SWEEP = Path(__file__).parents[2] / "scenarios/sweeps/robust_aggregation.yaml"

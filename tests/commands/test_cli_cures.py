@@ -157,7 +157,7 @@ def test_sweeps_and_live_runs_list_their_conflicts_too(
 def test_show_neither_imports_nor_downloads(line: str, capsys: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SIMDFL_DATA", str(Path.cwd()))
     monkeypatch.setattr("simdfl.learning.datasets.find_copy", lambda *_: None)
-    monkeypatch.setattr("simdfl.learning.loaders.published_files.download", lambda *_: pytest.fail("downloads"))
+    monkeypatch.setattr("simdfl.data.files.published_files.download", lambda *_: pytest.fail("downloads"))
     monkeypatch.syspath_prepend(Path.cwd())
     Path("strangers.py").write_text("open('imported', 'w').close()")
     FILE.write_text(SMALL + line)

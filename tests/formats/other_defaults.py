@@ -14,8 +14,8 @@ import numpy as np
 import simdfl
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.provided import Provided
+from simdfl.data import splitting
 from simdfl.learning.default_parameters import REGISTRIES, default_parameters
-from simdfl.learning.loaders import splitting
 from simdfl.results.export.trained import has_chain, open_trained
 from simdfl.scenario import Scenario, contract_terms, loads
 from simdfl.scenario.applicability import _walk

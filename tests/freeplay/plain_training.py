@@ -19,7 +19,6 @@ from contracts_model.formats import gradient_root, read_mask
 from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
-from simdfl.crypto.encoding import Reader
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import recover
 from simdfl.learning.datasets import load_dataset
@@ -29,6 +28,7 @@ from simdfl.learning.optimisation.optimisers import make_optimiser
 from simdfl.rng import Rng
 from simdfl.scenario.contract_terms import make_terms, name_manifest, name_run
 from simdfl.scenario.manifest_settings import complete
+from simdfl.support.canonical_bytes import Reader
 
 FUNDS_WEI = 10**24
 

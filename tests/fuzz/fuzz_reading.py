@@ -19,7 +19,7 @@ from typing import Any
 import atheris
 
 with atheris.instrument_imports(
-    include=["simdfl.auditing", "simdfl.support.canonical", "simdfl.crypto.encoding"]
+    include=["simdfl.auditing", "simdfl.support.canonical", "simdfl.support.canonical_bytes"]
 ):
     from simdfl.auditing.certificate import read_certificate
     from simdfl.auditing.findings import Unusable

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.models import MODELS
 from simdfl.rng import Rng

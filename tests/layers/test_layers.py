@@ -27,7 +27,7 @@ LAYERS = (
         "notices",
         "notice_codes",
         "limits",
-        "tabular",
+        "data",
         "trace",
         "rng",
     },
@@ -53,7 +53,7 @@ ALLOWED = {
     "contracts_model": set[str](),
     "topologies": {
         *("numpy", "scipy", "networkx"),
-        *("simdfl.errors", "simdfl.inputs.named_files", "simdfl.tabular"),  # to read users' files
+        *("simdfl.errors", "simdfl.inputs.named_files", "simdfl.data"),  # to read users' files
         "simdfl.support.formatting",
     },
     # Poison and rules know no peers: an attacker who knows the defence computes with it.

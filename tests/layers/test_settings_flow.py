@@ -14,7 +14,14 @@ MAY_IMPORT = {
     "resolve": ("resolve", *TREE, *DECLARATIONS),
     "validation": ("validation", *TREE, *DECLARATIONS),
 }
-READERS = ("simdfl.inputs.readers", "simdfl.tabular", "simdfl.learning", "simdfl.network", "topologies")
+READERS = (
+    "simdfl.data.readers",
+    "simdfl.data.tabular",
+    "simdfl.data.loaders",
+    "simdfl.learning",
+    "simdfl.network",
+    "topologies",
+)
 """What opens a user's data or graphs."""
 
 

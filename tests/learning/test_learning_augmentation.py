@@ -12,9 +12,9 @@ import numpy as np
 import pytest
 from scipy import stats
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
 from simdfl.learning.augmentation import CropFlip, augmented, make_augmentation
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.local_steps import make_local_steps

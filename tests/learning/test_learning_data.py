@@ -10,9 +10,9 @@ from scipy import stats
 
 from contracts_model.merkle import merkle_root
 from simdfl.crypto.hashing import xof
+from simdfl.data import dataset as data_room
+from simdfl.data.dataset import load_digits, make_synthetic, record_leaf
 from simdfl.errors import UserError
-from simdfl.learning import data as data_room
-from simdfl.learning.data import load_digits, make_synthetic, record_leaf
 from simdfl.learning.datasets import DATASETS
 from simdfl.learning.sampling import batch_indices, multiply_shift
 from simdfl.rng import Rng

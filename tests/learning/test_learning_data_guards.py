@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
+from simdfl.data.dataset import Dataset, load_digits
 from simdfl.learning import data_guards
-from simdfl.learning.data import Dataset, load_digits
 from simdfl.notices import Notice
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from simdfl.data.dataset import Dataset, make_synthetic
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset, make_synthetic
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.models import MODELS
 from simdfl.learning.poison import EdgeCase, Noise, Poison, RandomLabels, Relabel, Stamp, rarest

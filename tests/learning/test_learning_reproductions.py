@@ -8,9 +8,9 @@ import yaml
 from scipy.signal import correlate
 from scipy.stats import ks_2samp
 
+from simdfl.data.loaders.synthetic_users import make_fedprox_synthetic
 from simdfl.errors import UserError
 from simdfl.learning.architectures.lenet import lenet
-from simdfl.learning.loaders.synthetic_users import make_fedprox_synthetic
 from simdfl.learning.partitioning.partitioners import dirichlet
 from simdfl.learning.portable.streams import PortableRng
 from simdfl.rng import Rng

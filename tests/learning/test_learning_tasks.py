@@ -11,8 +11,8 @@ from sklearn import metrics
 
 import simdfl
 from simdfl.auditing.inspection import Request, inspect
+from simdfl.data.dataset import Dataset, record_leaf
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset, record_leaf
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.models import MODELS
 from simdfl.learning.sampling import batch_indices

@@ -11,8 +11,8 @@ import networkx as nx
 import numpy as np
 import pytest
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.plugins.references import Reference, name_objects
 from simdfl.scenario import Scenario, scenario_digest, show
 

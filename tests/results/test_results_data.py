@@ -10,9 +10,9 @@ import pytest
 from PIL import Image
 
 from simdfl.cli import main
+from simdfl.data.dataset import Dataset, TargetScale
 from simdfl.errors import UserError
 from simdfl.execution.sweep import run_one
-from simdfl.learning.data import Dataset, TargetScale
 from simdfl.results.folder import write_run
 from simdfl.results.report.write import render_run
 from simdfl.results.storage.collecting import collect

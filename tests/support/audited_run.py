@@ -20,7 +20,6 @@ from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
 from simdfl.auditing.reading import read_lines
-from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
 from simdfl.formats.defaults import complete_keys
@@ -29,6 +28,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import loads
 from simdfl.scenario.contract_terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
+from simdfl.support.canonical_bytes import Writer
 from simdfl.support.watchdog import GIGABYTE
 from tests.support.small_runs import SAMPLING
 

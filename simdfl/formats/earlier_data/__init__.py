@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from simdfl.data.dataset import Dataset
 from simdfl.formats.revisions import AS_IN_SCRIPTS, is_before
-from simdfl.learning.data import Dataset
 from simdfl.learning.partitioning.peer_data import load_samples
 
 

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.files.array_names import pair_arrays
+from simdfl.data.labels import read_labels
+from simdfl.data.loaders.array_files import load_arrays, read_pairs
+from simdfl.data.loaders.leaf import in_shape, load_leaf, read_users
+from simdfl.data.loaders.own_arrays import check_four_arrays, from_pairs, is_pair, is_pairs, join_pairs
+from simdfl.data.named_splits import divide_files, tests_by_site
+from simdfl.data.splitting import WHERE, hold_out, split, user_numbers
 from simdfl.formats.earlier_data.stored import Params, StoredRun, arguments_of, files_of
 from simdfl.formats.revisions import NAMED_SPLITS
-from simdfl.inputs.array_names import pair_arrays
 from simdfl.inputs.named_files import data_folder
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.array_files import load_arrays, read_pairs
-from simdfl.learning.loaders.labels import read_labels
-from simdfl.learning.loaders.leaf import in_shape, load_leaf, read_users
-from simdfl.learning.loaders.named_splits import divide_files, tests_by_site
-from simdfl.learning.loaders.own_arrays import check_four_arrays, from_pairs, is_pair, is_pairs, join_pairs
-from simdfl.learning.loaders.splitting import WHERE, hold_out, split, user_numbers
 
 NamedPairs = Sequence[tuple[str, Any]]
 """Pairs (x, y), each after the name of its user."""

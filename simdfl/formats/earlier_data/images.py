@@ -9,9 +9,7 @@ from typing import Any
 
 import pandas as pd
 
-from simdfl.formats.earlier_data.stored import StoredRun
-from simdfl.formats.revisions import IMAGES_AS_STORED
-from simdfl.inputs.folder_layout import (
+from simdfl.data.files.folder_layout import (
     ClassFolders,
     Layout,
     layout_of_classes,
@@ -19,12 +17,14 @@ from simdfl.inputs.folder_layout import (
     read_layout,
     splits_in,
 )
-from simdfl.inputs.folder_layout import is_image as is_named_as_image
-from simdfl.inputs.yielded import ImageInMode
-from simdfl.learning.loaders.features import pixels_of
-from simdfl.learning.loaders.frames import Roles, Source
-from simdfl.learning.loaders.pixels import is_image, mode_of
-from simdfl.learning.portable.streams import is_portable
+from simdfl.data.files.folder_layout import is_image as is_named_as_image
+from simdfl.data.libraries.yielded import ImageInMode
+from simdfl.data.loaders.features import pixels_of
+from simdfl.data.loaders.frames import Roles, Source
+from simdfl.data.loaders.pixels import is_image, mode_of
+from simdfl.formats.earlier_data.stored import StoredRun
+from simdfl.formats.revisions import IMAGES_AS_STORED
+from simdfl.rng import is_portable
 
 READ_AS = {"I": "I;16", "HSV": "RGB", "YCbCr": "RGB", "LAB": "RGB"}
 """The modes of Pillow that were read as others: integers as 16 bits, however dark, and all colours as RGB."""

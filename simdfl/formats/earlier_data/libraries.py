@@ -12,15 +12,15 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import Any
 
+from simdfl.data.libraries.global_draws import Place
+from simdfl.data.libraries.hugging_face import frame_of_rows, with_files_read
+from simdfl.data.libraries.loaded_samples import Samples, SourceSearch
+from simdfl.data.libraries.samplers import WHOLE_SAMPLERS, source_indices
+from simdfl.data.libraries.torch_samples import TOOLS, collate_samples, is_map_style, is_stream
+from simdfl.data.libraries.yielded import Reading, bounded, in_memory, is_of
 from simdfl.formats.earlier_data.stored import KEYS, Params, StoredRun
 from simdfl.formats.revisions import IMAGES_AS_STORED
-from simdfl.inputs.global_draws import Place
-from simdfl.inputs.hugging_face import frame_of_rows, with_files_read
-from simdfl.inputs.loaded_samples import Samples, SourceSearch
 from simdfl.inputs.named_files import data_folder
-from simdfl.inputs.samplers import WHOLE_SAMPLERS, source_indices
-from simdfl.inputs.torch_samples import TOOLS, collate_samples, is_map_style, is_stream
-from simdfl.inputs.yielded import Reading, bounded, in_memory, is_of
 from simdfl.plugins.binding import bind, parameters_of
 
 COLLATED_TOGETHER = 256

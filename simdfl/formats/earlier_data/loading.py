@@ -6,16 +6,16 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import Any
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.libraries.loaded_samples import holds_tensors
+from simdfl.data.loaders.containers import in_usual_form
+from simdfl.data.loaders.tables import is_tables
+from simdfl.data.readers import READERS
 from simdfl.errors import reading_data
 from simdfl.formats.earlier_data import arrays, libraries, tables, texts
 from simdfl.formats.earlier_data.stored import KEYS, Params, StoredRun
 from simdfl.formats.revisions import AS_LIBRARIES_DO, AS_YIELDED, IMAGES_AS_STORED
-from simdfl.inputs.loaded_samples import holds_tensors
-from simdfl.inputs.readers import READERS
-from simdfl.learning.data import Dataset
 from simdfl.learning.datasets import DATASETS, as_sites, for_table, in_image_form, read_samples, split_form
-from simdfl.learning.loaders.containers import in_usual_form
-from simdfl.learning.loaders.tables import is_tables
 from simdfl.learning.own_sources import is_own_jax_model
 from simdfl.learning.partitioning.peer_data import count_holders, load_samples, scales_targets, user_column
 from simdfl.plugins.registry import find, is_own

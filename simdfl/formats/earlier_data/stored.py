@@ -8,11 +8,11 @@ from typing import Any
 
 import numpy as np
 
+from simdfl.data.named_splits import Tested, divide
+from simdfl.data.sites import by_site
 from simdfl.errors import UserError
 from simdfl.formats.revisions import NAMED_SPLITS, is_before
 from simdfl.inputs.named_files import NamedFile, data_folder, named_file
-from simdfl.inputs.sites import by_site
-from simdfl.learning.loaders.named_splits import Tested, divide
 from simdfl.plugins.binding import bind_rest, defaults_of, parameters_of
 from simdfl.support import decoding
 
@@ -38,7 +38,7 @@ class StoredRun:
     def divide(
         self, parts: Any, tests: Mapping[Any, Any], has_labels: Callable[[Any], bool] = lambda part: True
     ) -> tuple[dict[Any, Any], list[Tested]]:
-        """Return what :func:`~simdfl.learning.loaders.named_splits.divide` did for this run."""
+        """Return what :func:`~simdfl.data.named_splits.divide` did for this run."""
         if not self.is_before(NAMED_SPLITS):
             return divide(parts, tests, has_labels)
         if not isinstance(parts, Mapping):

@@ -6,21 +6,22 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.files.data_folders import named_folder
+from simdfl.data.files.folder_layout import read_layout
+from simdfl.data.files.packing import unpack
+from simdfl.data.files.parquet import is_parquet, read_parquet
+from simdfl.data.loaders.frames import Roles, Source, as_source, read_separated, read_source
+from simdfl.data.loaders.image_folders import load_image_folder, read_folders
+from simdfl.data.loaders.table_records import Cleaning, make_dataset
+from simdfl.data.loaders.tables import from_tables, load_table
+from simdfl.data.named_splits import tests_by_site
+from simdfl.data.tabular import read_table
+from simdfl.data.tabular.numerals import is_quantity
 from simdfl.formats.earlier_data.images import read_pooled_layout, with_earlier_images
 from simdfl.formats.earlier_data.stored import Params, StoredRun, arguments_of, files_of, in_utf8
 from simdfl.formats.revisions import AS_LIBRARIES_DO, AS_YIELDED, NAMED_SPLITS
-from simdfl.inputs.data_folders import named_folder
-from simdfl.inputs.folder_layout import read_layout
 from simdfl.inputs.named_files import NamedFile
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.frames import Roles, Source, as_source, read_separated, read_source
-from simdfl.learning.loaders.image_folders import load_image_folder, read_folders
-from simdfl.learning.loaders.named_splits import tests_by_site
-from simdfl.learning.loaders.table_records import Cleaning, make_dataset
-from simdfl.learning.loaders.tables import from_tables, load_table
-from simdfl.tabular import read_table, unpack
-from simdfl.tabular.numerals import is_quantity
-from simdfl.tabular.parquet import is_parquet, read_parquet
 
 FILE_KEYS = ("file", "test_file")
 

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.files.packing import unpack
+from simdfl.data.loaders.text_files import read_texts
+from simdfl.data.loaders.texts import load_text, text_dataset
 from simdfl.formats.earlier_data.stored import HELD_OUT, Params, StoredRun, arguments_of, files_of, in_utf8
 from simdfl.formats.revisions import AS_LIBRARIES_DO, NAMED_SPLITS
 from simdfl.inputs.named_files import NamedFile, data_folder
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.text_files import read_texts
-from simdfl.learning.loaders.texts import load_text, text_dataset
 from simdfl.learning.pretrained.tokens import load_tokens
-from simdfl.tabular import unpack
 
 
 def read_text_files(run: StoredRun, params: Params) -> Dataset:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from simdfl.learning.data import IGNORED, Dataset
+from simdfl.data.dataset import IGNORED, Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.calibration import CALIBRATION_SAMPLES as CALIBRATION_SAMPLES
 from simdfl.learning.engine.calibration import for_inference as for_inference

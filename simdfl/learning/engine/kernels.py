@@ -16,9 +16,9 @@ import jax
 import jax.numpy as jnp
 from jax import Array
 
+from simdfl.data.dataset import IGNORED
 from simdfl.learning import losses
 from simdfl.learning.augmentation import augmented
-from simdfl.learning.data import IGNORED
 from simdfl.learning.engine.backend import full_precision
 from simdfl.learning.model import Model
 from simdfl.learning.portable import autodiff

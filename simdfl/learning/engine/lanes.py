@@ -21,7 +21,7 @@ import jaxlib
 import numpy as np
 from jax import Array
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine import kernels, native
 from simdfl.learning.engine.backend import optional_environment, xla_flags
 from simdfl.learning.engine.fused_rounds import make_rounds

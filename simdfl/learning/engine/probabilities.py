@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.calibration import for_inference
 from simdfl.learning.model import Model

@@ -21,7 +21,7 @@ from jax import Array
 from scipy.optimize import linear_sum_assignment
 from scipy.spatial.distance import cdist
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine.kernels import kernel, training_loss
 from simdfl.learning.leakage.receiver import Sighting
 from simdfl.learning.model import Model

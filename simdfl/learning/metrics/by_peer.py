@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.metrics.by_class import ratio
 
 

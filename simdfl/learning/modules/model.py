@@ -11,14 +11,14 @@ import jax
 import numpy as np
 from jax import Array
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.learning.model import LOGITS_BYTES, Model, Slope, as_tokens, next_tokens, require_float32
 from simdfl.learning.modules.adapter import Adapter, NativePasses
 from simdfl.learning.modules.outputs import Arrangement
 from simdfl.learning.portable.compiling import portable
-from simdfl.learning.portable.streams import is_portable, not_portable
 from simdfl.notices import notify
+from simdfl.rng import is_portable, not_portable
 
 
 @dataclass(frozen=True)

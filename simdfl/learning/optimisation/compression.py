@@ -17,12 +17,12 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import sha256, xof
 from simdfl.errors import UserError
-from simdfl.learning.portable import host_math
-from simdfl.learning.portable.streams import not_portable
 from simdfl.plugins.registry import bind, check_made, find, parameters_of
+from simdfl.rng import not_portable
+from simdfl.support import host_math
+from simdfl.support.canonical_bytes import canonical_float32
 
 CHUNK = 4096
 SCALE_BYTES = 4

@@ -18,7 +18,6 @@ import jax.numpy as jnp
 import numpy as np
 import optax
 
-from simdfl.crypto.encoding import canonical_values
 from simdfl.errors import UserError, unknown_name
 from simdfl.learning.model import Model
 from simdfl.learning.optimisation.own_optimisers import cannot_step, fitted
@@ -28,6 +27,7 @@ from simdfl.learning.portable.compiling import portable
 from simdfl.learning.torch_equivalents import refuse_torch_optimiser
 from simdfl.plugins.own_code import explain
 from simdfl.plugins.registry import bind, check_made, find, is_own
+from simdfl.support.canonical_bytes import canonical_values
 
 OptState = Any  # a tree of arrays, as optax makes it
 STATE_MAGIC = b"simdfl.opt.v1"

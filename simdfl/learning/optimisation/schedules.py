@@ -18,9 +18,9 @@ from simdfl.errors import UserError
 from simdfl.learning.portable import updates
 from simdfl.learning.portable.compiling import portable
 from simdfl.learning.portable.functions import in_place_of
-from simdfl.learning.portable.streams import not_portable
 from simdfl.plugins import step_functions, torch_recipes
 from simdfl.plugins.registry import bind, check_made, find, is_own
+from simdfl.rng import not_portable
 
 Schedule = Callable[[Any], Any]
 """From a step, 0, 1, …, to the learning rate."""

@@ -17,11 +17,11 @@ from typing import Any, Literal
 
 import numpy as np
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.files.published_files import data_folder
+from simdfl.data.labels import listed, natural_key
+from simdfl.data.loaders.leaf import read_json
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.labels import listed, natural_key
-from simdfl.learning.loaders.leaf import read_json
-from simdfl.learning.loaders.published_files import data_folder
 from simdfl.learning.partitioning.private_shards import partition_dirichlet, partition_iid
 from simdfl.notices import collecting, notify
 from simdfl.plugins.registry import bind, find, parameters_of

@@ -20,8 +20,8 @@ from functools import cached_property
 import numpy as np
 
 from contracts_model.merkle import merkle_paths, merkle_root, verify_path
+from simdfl.data.dataset import Dataset, record_leaf
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset, record_leaf
 from simdfl.notices import notify
 from simdfl.units import HASH_BYTES
 

@@ -20,10 +20,9 @@ import numpy as np
 from numpy.typing import ArrayLike, DTypeLike
 
 from simdfl.crypto.hashing import xof
-from simdfl.errors import UserError
-from simdfl.learning.portable import host_math
 from simdfl.learning.sampling import MAX_POPULATION, multiply_shift
-from simdfl.rng import Rng
+from simdfl.rng import Portable, Rng, not_portable
+from simdfl.support import host_math
 
 Size = int | tuple[int, ...] | None
 METHODS = "random, uniform, integers, standard_normal, normal, permutation, shuffle, choice or dirichlet"
@@ -33,7 +32,7 @@ LEAST_CONCENTRATION = 1e-300
 """Floor on a Dirichlet parameter, which divides a logarithm."""
 
 
-class PortableGenerator:
+class PortableGenerator(Portable):
     """The commonest methods of ``numpy.random.Generator``, on SHAKE-128 of a key and the number of the draw.
 
     Parameters
@@ -141,7 +140,7 @@ class PortableGenerator:
 
 
 @dataclass(frozen=True)
-class PortableRng(Rng):
+class PortableRng(Rng, Portable):
     """A root seed whose streams are :class:`PortableGenerator`."""
 
     def stream(self, name: str, *parts: str | int) -> np.random.Generator:
@@ -152,19 +151,6 @@ class PortableRng(Rng):
 def learning_rng(settings: Any) -> Rng:
     """Return the source of data, partition and initial weights of a scenario, or of a manifest's settings."""
     return (PortableRng if settings.protocol.arithmetic.name == "portable" else Rng)(settings.seed)
-
-
-def is_portable(rng: object) -> bool:
-    """Return whether what is made with this root seed or generator must have the same bits on every machine."""
-    return isinstance(rng, PortableRng | PortableGenerator)
-
-
-def not_portable(what: str, cure: str) -> UserError:
-    """Return the refusal of something whose bits depend on the machine or on a library's version."""
-    return UserError(
-        f"protocol.arithmetic.name: with portable, {what} would not give the same bits on every machine; {cure}, "
-        "or use exact"
-    )
 
 
 def _fractions(words: np.ndarray, bits: int = 53) -> np.ndarray:

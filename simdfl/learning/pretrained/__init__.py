@@ -4,6 +4,6 @@
 computes, and ``lora`` and ``tokens`` are the model and the data set. Only JSON and safetensors are read: no code
 of a repository runs. The libraries of the extra ``pretrained`` are imported when they are first needed.
 
-It may import its parent's modules, and what these may; of the packages beside it, only ``engine``, ``loaders``
+It may import its parent's modules, and what these may; of the packages beside it, only ``engine``
 and ``portable``.
 """

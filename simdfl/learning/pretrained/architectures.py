@@ -19,7 +19,8 @@ import numpy as np
 from jax import Array
 
 from simdfl.errors import UserError
-from simdfl.learning.portable import functions, host_math
+from simdfl.learning.portable import functions
+from simdfl.support import host_math
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
     "gelu_new": functions.gelu,

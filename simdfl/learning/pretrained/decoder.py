@@ -12,8 +12,8 @@ import numpy as np
 from jax import Array
 
 from simdfl.learning.portable import functions
-from simdfl.learning.portable.host_math import cos_and_sin
 from simdfl.learning.pretrained.architectures import ACTIVATIONS, GPT2, Architecture
+from simdfl.support.host_math import cos_and_sin
 
 
 @dataclass(frozen=True)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 from scipy.special import softmax
 
+from simdfl.data.loaders.texts import Text
 from simdfl.learning.engine import kernels
-from simdfl.learning.loaders.texts import Text
 from simdfl.learning.model import Model
 
 NEW_TOKENS = 16

@@ -18,8 +18,8 @@ from typing import Any, ClassVar
 import numpy as np
 from jax import Array
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError, unknown_name
-from simdfl.learning.data import Dataset
 from simdfl.learning.model import Model, as_tokens, next_tokens, require_float32, require_positive
 from simdfl.learning.pretrained.architectures import Architecture, Projection, read_architecture
 from simdfl.learning.pretrained.checkpoints import HEAD, read_weights

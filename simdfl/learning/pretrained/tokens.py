@@ -9,14 +9,14 @@ from pathlib import Path
 
 import numpy as np
 
+from simdfl.data.dataset import Dataset
+from simdfl.data.files.packing import decode
+from simdfl.data.loaders.text_files import read_texts
+from simdfl.data.loaders.texts import WHERE, Text, windows_by_site
+from simdfl.data.sites import Files
 from simdfl.errors import UserError
-from simdfl.inputs.sites import Files
-from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.text_files import read_texts
-from simdfl.learning.loaders.texts import WHERE, Text, windows_by_site
 from simdfl.learning.pretrained.hub import TOKENIZER, Repository, hashes_of, library, read_json
 from simdfl.notices import notify
-from simdfl.tabular import decode
 
 SAMPLE = Path(__file__).with_name("sample.txt")
 """Prose about this simulator, from an early version of its manual. Manifests bind it: never change it."""

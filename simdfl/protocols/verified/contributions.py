@@ -14,11 +14,11 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.metrics.shapley import Coalition, draw_orders, sampled_values
 from simdfl.learning.model import FORWARD_BACKWARD
 from simdfl.protocols.training import ModelState, Training
+from simdfl.support.canonical_bytes import canonical_float32
 from simdfl.support.memo import Memo
 
 FIXED_ONE = float(1 << 40)

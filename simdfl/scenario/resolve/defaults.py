@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from simdfl.inputs.readers import READERS, reader_named
+from simdfl.data.readers import READERS, reader_named
 from simdfl.notices import Notice
 from simdfl.plugins.references import Reference
 from simdfl.scenario.keys import DATASET, default_at
@@ -70,8 +70,8 @@ def choose_regression_rate(settings: dict[str, Any]) -> None:
 
 
 def _is_table(settings: dict[str, Any]) -> bool:
-    from simdfl.learning.loaders.containers import in_usual_form
-    from simdfl.learning.loaders.tables import is_tables
+    from simdfl.data.loaders.containers import in_usual_form
+    from simdfl.data.loaders.tables import is_tables
 
     data = value_at(settings, (*DATASET, "name"))
     if reader := reader_named(data):

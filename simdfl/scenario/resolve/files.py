@@ -12,8 +12,9 @@ from collections.abc import Callable
 from pathlib import Path as FilePath
 from typing import Any, BinaryIO
 
+from simdfl.data.files.data_folders import look_for_data_folder
+from simdfl.data.readers import name_of_reader, reader_named
 from simdfl.errors import UserError
-from simdfl.inputs.data_folders import look_for_data_folder
 from simdfl.inputs.named_files import (
     NamedFile,
     data_folder,
@@ -24,7 +25,6 @@ from simdfl.inputs.named_files import (
     renamed,
 )
 from simdfl.inputs.open_files import Buffered
-from simdfl.inputs.readers import name_of_reader, reader_named
 from simdfl.plugins.foreign import foreign_name
 from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
@@ -153,7 +153,7 @@ def _expanded(tree: Tree, path: Path, value: Any) -> Any:
 
 
 def _check_size(file: BinaryIO, name: str) -> None:
-    from simdfl.tabular.sizes import check_size  # the package imports NumPy
+    from simdfl.data.files.sizes import check_size  # the package imports NumPy
 
     check_size(file, name)
 

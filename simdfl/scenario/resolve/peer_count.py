@@ -11,9 +11,9 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
+from simdfl.data.readers import reader_named
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, named_file
-from simdfl.inputs.readers import reader_named
 from simdfl.notices import collecting
 from simdfl.plugins.references import Reference, references_in
 from simdfl.plugins.registry import bind_rest, find, is_own, parameters_of, read_parameters
@@ -78,7 +78,7 @@ def _sites(settings: dict[str, Any]) -> int:
         return min(_users(name, params, column), usual)
     if reader:
         return reader.count_sites(params)
-    from simdfl.learning.loaders.containers import count_sites
+    from simdfl.data.loaders.containers import count_sites
 
     return min(count_sites(name.target, params.get("test") is not None), usual)
 
@@ -195,7 +195,8 @@ def _rows(tree: Tree, table: Any) -> int | None:
 
 def _peers_at_the_beginning(file: NamedFile) -> int:
     """Return how many peers the first lines of a table list, if it has more lines than a run has peers."""
-    from simdfl.tabular.rows import SAMPLE_ROWS, unpacking
+    from simdfl.data.files.packing import unpacking
+    from simdfl.data.tabular.rows import SAMPLE_ROWS
 
     with suppress(OSError, UserError), file.open() as packed, unpacking(packed, file.name) as content:
         lines = list(islice(iter(partial(content.readline, LINE_BYTES), b""), MOST + SAMPLE_ROWS))

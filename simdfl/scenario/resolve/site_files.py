@@ -10,12 +10,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from simdfl.data.files.data_folders import PACKED
+from simdfl.data.files.folder_layout import is_image
+from simdfl.data.sites import natural_key
+from simdfl.data.split_names import ROLES, words_of
 from simdfl.errors import UserError
-from simdfl.inputs.data_folders import PACKED
-from simdfl.inputs.folder_layout import is_image
 from simdfl.inputs.named_files import NamedFile, is_file, portable_name
-from simdfl.inputs.sites import natural_key
-from simdfl.inputs.split_names import ROLES, words_of
 
 DESCRIPTION = re.compile(r"(^|/)(readme|licen[cs]e)[^/]*$|\.md$", re.IGNORECASE)
 """Files that lie beside the folders of sites, and hold no samples."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.metrics.by_class import class_metrics, ratio
 from simdfl.learning.metrics.by_peer import peer_tests
 from simdfl.simulation.recording.observer import FinalModel

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.simulation.analysis.recipe import recipe_figures
 from simdfl.simulation.recording.result import DataOverview
 from simdfl.simulation.world import World

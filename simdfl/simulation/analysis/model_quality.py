@@ -7,8 +7,8 @@ from typing import Any
 
 import numpy as np
 
+from simdfl.data.loaders.texts import Text
 from simdfl.learning.engine.evaluation import for_inference
-from simdfl.learning.loaders.texts import Text
 from simdfl.learning.pretrained.generation import continue_prompts
 from simdfl.learning.pretrained.tokens import Subwords
 from simdfl.rng import Rng

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.optimisation.schedules import make_schedule, rate_at
 from simdfl.notices import Notice

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import networkx as nx
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.network.latency_tables import site_named
 from simdfl.notices import notify
 from simdfl.scenario import Scenario

@@ -12,6 +12,7 @@ from typing import Any
 import networkx as nx
 import numpy as np
 
+from simdfl.data.tabular.numerals import is_quantity
 from simdfl.errors import UserError, unknown_name
 from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.learning.devices import DEVICES, DeviceProfile
@@ -26,7 +27,6 @@ from simdfl.scenario.sections import Network as NetworkSection
 from simdfl.simulation.assembly.deadlines import find_device
 from simdfl.simulation.effects import affects, idle_behaviours
 from simdfl.simulation.world import World
-from simdfl.tabular.numerals import is_quantity
 from topologies import LATENCIES, RegionLatency, TopologyError, load_latency
 from topologies.overlays import listed
 from topologies.regions import coarse_region

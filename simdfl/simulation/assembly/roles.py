@@ -10,8 +10,8 @@ import numpy as np
 
 from adversaries import make_adversary, make_fault
 from adversaries.data import DataAttack
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.learning.poison import ANY_LABEL, Poison, Records
 from simdfl.peers.behaviour import Behaviour, Byzantine, Coalition
 from simdfl.peers.own_decisions import check_decisions

@@ -8,10 +8,10 @@ import jax
 import numpy as np
 import pytest
 
+from simdfl.data.dataset import Dataset, make_synthetic
 from simdfl.errors import UserError
 from simdfl.learning.architectures.norms import group_norm
 from simdfl.learning.architectures.resnet import resnet18
-from simdfl.learning.data import Dataset, make_synthetic
 from simdfl.learning.devices import DEVICES
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.gradients import GradientEngine

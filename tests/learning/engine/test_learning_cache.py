@@ -12,7 +12,7 @@ import pytest
 ROOT = Path(__file__).parents[3]
 SCRIPT = """
 import simdfl, jax
-from simdfl.learning.data import make_synthetic
+from simdfl.data.dataset import make_synthetic
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.models import MODELS
 from simdfl.rng import Rng

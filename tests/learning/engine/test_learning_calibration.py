@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 
 import numpy as np
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.calibration import calibration_rows, for_inference
 from simdfl.learning.model import Model

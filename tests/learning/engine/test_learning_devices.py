@@ -12,7 +12,7 @@ import jax
 import numpy as np
 import pytest
 
-from simdfl.learning.data import make_synthetic
+from simdfl.data.dataset import make_synthetic
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.lanes import Lanes, arithmetic_flags, environment
 from simdfl.learning.engine.states import OwnStates

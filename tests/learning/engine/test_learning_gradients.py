@@ -6,8 +6,8 @@ import jax
 import numpy as np
 import pytest
 
+from simdfl.data.dataset import make_synthetic
 from simdfl.errors import UserError
-from simdfl.learning.data import make_synthetic
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.gradients import EngineStats, GradientEngine, TrainingDivergedError
 from simdfl.learning.engine.lanes import Lanes

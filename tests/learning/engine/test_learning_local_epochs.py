@@ -8,7 +8,7 @@ import pytest
 from scipy.special import softmax
 
 from simdfl.crypto.hashing import xof
-from simdfl.learning.data import make_synthetic
+from simdfl.data.dataset import make_synthetic
 from simdfl.learning.engine import local_epochs
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.local_steps import make_local_steps

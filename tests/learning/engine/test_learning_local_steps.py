@@ -7,7 +7,7 @@ import jax
 import numpy as np
 import pytest
 
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.engine.local_steps import make_local_steps

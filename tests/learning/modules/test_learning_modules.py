@@ -12,8 +12,8 @@ import numpy as np
 import pytest
 from flax import linen, nnx
 
+from simdfl.data.dataset import Dataset, make_synthetic
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset, make_synthetic
 from simdfl.learning.engine.evaluation import for_inference
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.local_steps import LocalSteps

@@ -8,9 +8,9 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import look_for
-from simdfl.learning.data import Dataset
 from simdfl.learning.partitioning.partitioners import make_partition
 from simdfl.notices import collecting
 from simdfl.rng import Rng

@@ -12,16 +12,17 @@ import pytest
 from PIL import Image
 from scipy import special
 
+from simdfl.data.loaders.features import as_numbers
 from simdfl.errors import UserError
 from simdfl.learning.datasets import load_dataset
-from simdfl.learning.loaders.features import as_numbers
 from simdfl.learning.optimisation.compression import Int8, length_of, make_packing
 from simdfl.learning.partitioning.partitioners import make_partition
-from simdfl.learning.portable import host_math, streams
+from simdfl.learning.portable import streams
 from simdfl.learning.portable.streams import PortableRng
 from simdfl.learning.pretrained.architectures import read_architecture
 from simdfl.rng import Rng
 from simdfl.scenario.sections import CompressionConfig
+from simdfl.support import host_math
 
 NUMBERS = np.random.default_rng(0)
 

@@ -13,7 +13,7 @@ from contracts_model.merkle import merkle_root
 from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.hashing import digest
-from simdfl.learning.data import Dataset, make_synthetic
+from simdfl.data.dataset import Dataset, make_synthetic
 from simdfl.learning.engine.gradients import GradientEngine, shake
 from simdfl.learning.models import make_model
 from simdfl.learning.optimisation.compression import make_packing

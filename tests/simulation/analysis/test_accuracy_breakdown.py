@@ -10,7 +10,7 @@ from scipy.special import softmax
 from sklearn import metrics
 
 import simdfl
-from simdfl.learning.data import Dataset
+from simdfl.data.dataset import Dataset
 from simdfl.learning.metrics.by_class import class_metrics
 from simdfl.learning.metrics.by_peer import peer_tests
 from simdfl.results.metrics.columns import BREAKDOWN

@@ -14,7 +14,6 @@ from math import inf
 import numpy as np
 
 from simdfl.aggregation.checked_sum import Header, name_header
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
@@ -23,6 +22,7 @@ from simdfl.protocols.verified.link_timing import AGGREGATE, TOTAL
 from simdfl.protocols.verified.partitioned.messages import SumMessages, join_totals
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
+from simdfl.support.canonical_bytes import canonical_float32
 
 HEADER = "SUM HEADER"
 

@@ -7,7 +7,6 @@ from collections import defaultdict
 import numpy as np
 
 from simdfl.aggregation.checked_sum import Plan, as_int32, sketch
-from simdfl.crypto.encoding import same_bits
 from simdfl.kernel.actor import Life
 from simdfl.learning.optimisation.compression import bounded
 from simdfl.parameters import STAGE_S
@@ -15,6 +14,7 @@ from simdfl.peers.behaviour import Turn, overrides
 from simdfl.protocols.parts import part_size, split_parts
 from simdfl.protocols.verified.partitioned.messages import REPORT
 from simdfl.protocols.verified.partitioned.summing import PartitionedExchange
+from simdfl.support.canonical_bytes import same_bits
 
 
 class DeviantPartitionedExchange(PartitionedExchange):

@@ -24,7 +24,6 @@ import numpy as np
 
 from contracts_model.ledger import OBJECTION
 from simdfl.aggregation.checked_sum import Header, Plan, hash_aggregate, is_finite, make_plan, name_header
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest, sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.optimisation.compression import bounded
@@ -36,6 +35,7 @@ from simdfl.protocols.verified.partitioned.accepted import AcceptedSums
 from simdfl.protocols.verified.partitioned.messages import NONCE, PART, REPORT, Pieces, SumMessages, join_totals
 from simdfl.protocols.verified.partitioned.timetable import Timetable
 from simdfl.protocols.verified.peer import Member
+from simdfl.support.canonical_bytes import canonical_float32
 
 
 class Objection(Exception):

@@ -14,8 +14,8 @@ from safetensors.torch import load_file, save_file
 from torch import nn
 from torch.nn import functional as F
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.evaluation import for_inference
 from simdfl.learning.models import make_model

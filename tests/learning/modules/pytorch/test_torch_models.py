@@ -10,8 +10,8 @@ import torch
 from scipy import stats
 from torch import nn
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.evaluation import for_inference
 from simdfl.learning.models import make_model

@@ -17,8 +17,8 @@ from torch.nn import functional as F
 from torch.nn.utils.rnn import pack_padded_sequence
 from torch.utils.checkpoint import checkpoint
 
+from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
 from simdfl.learning.engine import kernels, native
 from simdfl.learning.engine.evaluation import for_inference
 from simdfl.learning.models import make_model

@@ -14,7 +14,6 @@ from contracts_model import Phase
 from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
-from simdfl.crypto.encoding import canonical_float32
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -24,6 +23,7 @@ from simdfl.protocols.verified.job import Gradient
 from simdfl.protocols.verified.requests import Requests
 from simdfl.scenario import load
 from simdfl.simulation import World, build
+from simdfl.support.canonical_bytes import canonical_float32
 from tests.support.attackers import ask
 from tests.support.small_runs import (
     COMMIT_S,

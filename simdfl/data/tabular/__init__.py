@@ -1,0 +1,15 @@
+"""Tables as people save them: any separator and encoding, with titles, comments and numbers of any locale.
+
+What can be read in two ways is refused with a sentence that names the line. Rows that are left out are listed in
+the table's ``notes``.
+
+It may import ``files`` and the bottom layer of simdfl.
+"""
+
+from __future__ import annotations
+
+from simdfl.data.tabular.layout import read_table
+from simdfl.data.tabular.matrix import read_matrix
+from simdfl.data.tabular.table import Table, from_columns, key_of
+
+__all__ = ["Table", "from_columns", "key_of", "read_matrix", "read_table"]

@@ -7,7 +7,7 @@ shards are in ``partition``, and data poisoning is in ``poison``.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from importlib.util import find_spec
 from pathlib import Path
@@ -65,6 +65,8 @@ class Dataset:
         The user of each test sample, if any is known; -1 where it is not one of the `users`.
     trained_rows : (n_rows,) bool array, optional
         Which rows of the source are the training samples, if some were held out or dropped.
+    shuffled_rows : (n_train,) int array, optional
+        The row of each training sample among these, if the samples were shuffled or drawn.
     target_scale : TargetScale, optional
         By which the targets of a regression have been standardised.
     channels_first : bool
@@ -92,6 +94,7 @@ class Dataset:
     user_names: tuple[str, ...] = field(default=(), kw_only=True)
     test_users: np.ndarray | None = field(default=None, kw_only=True)
     trained_rows: np.ndarray | None = field(default=None, kw_only=True)
+    shuffled_rows: np.ndarray | None = field(default=None, kw_only=True)
     target_scale: TargetScale | None = field(default=None, kw_only=True)
     channels_first: bool = field(default=False, kw_only=True)
     target_shape: tuple[int, ...] = field(default=(), kw_only=True)
@@ -118,6 +121,17 @@ class Dataset:
     def n_train(self) -> int:
         """Return the number of training samples: the population of ``batch_indices``."""
         return len(self.y_train)
+
+    @property
+    def source_rows(self) -> np.ndarray:
+        """Return the row (n_train,) that each training sample has in the source; index lists name these."""
+        if self.shuffled_rows is not None:
+            return self.shuffled_rows
+        return np.arange(self.n_train) if self.trained_rows is None else np.flatnonzero(self.trained_rows)
+
+    def drawn_from(self, n_rows: int, rows: np.ndarray) -> Dataset:
+        """Return the data set, noting that its training samples are the `rows` (n_train,) of a longer source."""
+        return replace(self, trained_rows=np.bincount(rows, minlength=n_rows) > 0, shuffled_rows=rows)
 
     @property
     def has_classes(self) -> bool:
@@ -204,7 +218,7 @@ def load_digits(rng: np.random.Generator, *, test_fraction: float = 1 / 3) -> Da
         raise UserError(f"test_fraction: {test_fraction} leaves an empty split; use a number between 0 and 1")
     order = rng.permutation(len(y))
     test, train = order[:n_test], order[n_test:]
-    return Dataset("digits", x[train], y[train], x[test], y[test], 10)
+    return Dataset("digits", x[train], y[train], x[test], y[test], 10).drawn_from(len(y), train)
 
 
 @cache

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from simdfl.data.sites import FileKey, by_site
@@ -11,7 +12,7 @@ from simdfl.data.split_names import ROLES, TEST, words_of
 from simdfl.data.splits import HeldOut, find_splits, roles_of, written
 from simdfl.data.splitting import WHERE
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import NamedFile
+from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.notices import notify
 from simdfl.plugins.references import Reference
 
@@ -54,6 +55,23 @@ def divide(
     _tell(splits.trained, chosen, [key for key in parts if key not in used and written(key) not in given])
     tested = [Tested(one.key, (tests or parts)[one.key], _owner(one, len(splits.trained))) for one in chosen]
     return {site: parts[key] for site, key in splits.trained.items()}, tested
+
+
+def files_by_site(
+    given: Any, key: str, folder: Path, find: Callable[..., NamedFile] = named_file
+) -> dict[str, NamedFile]:
+    """Return the files that the parameter `key` names, in or beside the data `folder`; `test_file` may be None.
+
+    Raises
+    ------
+    UserError
+        If it names none, or one that is missing.
+    """
+    where, named = f"{WHERE}.params.{key}", by_site(given)
+    if not named and (given is not None or key != "test_file"):
+        what = "a file" if find is named_file else "a folder"
+        raise UserError(f"{where}: must name {what} or list some, got a {type(given).__name__}")
+    return {site: find(name, where, folder) for site, name in named.items()}
 
 
 def tests_by_site(test: Any) -> dict[Any, Any]:

@@ -48,6 +48,9 @@ SAFE_DEFAULTS = "0.10.0.dev1"
 SPARE_STEPS = "0.10.0.dev2"
 """The revision from which a verified job can repeat undone and skipped steps."""
 
+AS_MEANT = SPARE_STEPS
+"""The revision from which columns match by name, users stay text, and rows and durations are the source's."""
+
 REVISIONS = (
     FIRST,
     AS_LIBRARIES_DO,

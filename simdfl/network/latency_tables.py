@@ -160,7 +160,7 @@ def _least_sites(content: BinaryIO, name: str) -> int:
         return 0
     text = head.replace(b"\0", b"").decode(errors="ignore").replace("\r", "").rpartition("\n")[0]
     try:
-        rows = [cells for _, cells in split_rows(text, find_separator(text, name), name)]
+        rows = [cells for _, cells in split_rows(text, find_separator(text), name)]
         if wide := [cells for cells in rows if len(cells) > WIDEST_PAIRS]:  # a matrix, perhaps with labels
             return min(len(wide[0]) - (not is_quantity(wide[0][0])), sum(map(is_quantity, wide[-1])))
         table = read_table(text.encode(), name, expect=HEADER)

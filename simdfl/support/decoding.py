@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import codecs
+import math
 
-MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-    (codecs.BOM_UTF8, "utf-8-sig"),
-)
-"""Byte order marks; UTF-32's comes first, as it begins with that of UTF-16."""
+ENCODINGS = ["utf_8", "utf_16", "utf_32", "cp1252"]
+"""In the order of preference. The library would prefer what looks like prose, and so misread some valid UTF-8."""
+UNMARKED = ["utf_16_le", "utf_16_be"]
+"""Without a byte order mark, these fit nearly any bytes; they are meant only where there are null bytes."""
 
 
 def decode(raw: bytes) -> str:
@@ -25,26 +21,22 @@ def decode(raw: bytes) -> str:
     >>> decode("Zürich\r\n".encode("utf-16")), decode("Zürich".encode("cp1252"))
     ('Zürich\n', 'Zürich')
     """
-    marked = [encoding for mark, encoding in MARKS if raw.startswith(mark)]
-    for encoding in marked[:1] or _guesses(raw):
-        try:
-            text = raw.decode(encoding)
-        except UnicodeDecodeError:
-            continue
-        if encoding != "cp1252" or "\0" not in text:
+    from charset_normalizer import from_bytes
+
+    encodings = ENCODINGS + UNMARKED if b"\0" in raw else ENCODINGS
+    readings = from_bytes(raw, cp_isolation=encodings, threshold=math.inf, preemptive_behaviour=False)
+    ranks = {encoding: rank for rank, encoding in enumerate(ENCODINGS)}
+    for reading in sorted(readings, key=lambda reading: ranks.get(reading.encoding, len(ranks))):
+        if is_text(text := str(reading)):
             return with_line_feeds(text)
     raise ValueError("the file is not UTF-8, UTF-16 or Windows-1252 text; save it as UTF-8")
+
+
+def is_text(text: str) -> bool:
+    """Return whether a reading has at most some stray null characters; a wrong one of UTF-16 has many."""
+    return "\0" not in text or text.count("\0") <= 2 + len(text) // 1000
 
 
 def with_line_feeds(text: str) -> str:
     """Return a text with a line feed for every line end."""
     return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
-
-
-def _guesses(raw: bytes) -> tuple[str, ...]:
-    """Return the encodings to try without a mark: in UTF-16, most Latin letters have a zero on the same side."""
-    head = raw[:4096]
-    for zeros, others, encoding in ((head[1::2], head[::2], "utf-16-le"), (head[::2], head[1::2], "utf-16-be")):
-        if 2 * zeros.count(0) > len(zeros) > 4 * others.count(0):
-            return (encoding,)
-    return ("utf-8", "cp1252")

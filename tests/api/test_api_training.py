@@ -82,7 +82,7 @@ def test_fedavg_is_the_mean_of_the_sampled_peers_by_their_records():
         {
             "protocol": {"steps": 1, "participation": 0.5, "rule": {"name": "weighted_mean"}},
             "learning.optimiser": {"name": "sgd", "learning_rate": 1.0},
-            "learning.partition": [range(size) for size in sizes],
+            "learning.partition": lambda labels: [range(size) for size in sizes],
         }
     )
     result, job, training = made.run(), made.peers[0].job, made.training
@@ -128,7 +128,10 @@ class Testing(GossipRule):
 @pytest.mark.parametrize("protocol", ["gossip_sgd", "async_gossip"])
 def test_an_own_gossip_rule_runs_and_tests_on_the_peers_own_records(protocol, rule):
     lists = [[peer] for peer in range(6)]
-    made = world({"protocol": {"name": protocol, "rule": rule, "steps": 12}, "learning.partition": lists} | SLOW)
+    made = world(
+        {"protocol": {"name": protocol, "rule": rule, "steps": 12}, "learning.partition": lambda labels: lists}
+        | SLOW
+    )
     assert made.run().completed
     rules = [(peer, rule) for peer, rule in enumerate(made.peers[0].job.rules) if hasattr(rule, "tested")]
     assert len(rules) > 1

@@ -11,14 +11,22 @@ import pytest
 from simdfl import REVISION
 from simdfl.errors import UserError
 from simdfl.formats.earlier_data import data_reader
-from simdfl.formats.revisions import AS_IN_SCRIPTS, AS_LIBRARIES_DO, FIRST, NAMED_SPLITS, PROGRESS, REVISIONS
+from simdfl.formats.revisions import (
+    AS_IN_SCRIPTS,
+    AS_LIBRARIES_DO,
+    AS_MEANT,
+    FIRST,
+    NAMED_SPLITS,
+    PROGRESS,
+    REVISIONS,
+)
 from simdfl.inputs.named_files import data_folder
 from simdfl.learning.models import logistic
 from simdfl.learning.partitioning.peer_data import load_samples
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
 from simdfl.rng import Rng
-from tests.formats.earlier_samples import X, around, read, saved, section_of, table
+from tests.formats.earlier_samples import X, around, before, read, saved, section_of, table
 from tests.support.tiny_bases import byte_tokenizer
 
 Y = np.resize([0, 1, -100, 2], 40)
@@ -55,7 +63,7 @@ def trained_text(data):
 
 
 def test_a_run_of_today_is_read_by_todays_readers():
-    assert data_reader(REVISION) is data_reader(AS_IN_SCRIPTS) is load_samples
+    assert data_reader(REVISION) is data_reader(AS_MEANT) is load_samples
 
 
 @pytest.mark.parametrize("revision", REVISIONS)
@@ -63,7 +71,7 @@ def test_data_that_no_change_concerns_are_the_same_under_every_revision(revision
     sites = [saved(f"{site}.csv", table()) for site in ("bern", "chur")]
     by_column = {"partition": {"name": "column", "params": {"column": "town"}}}
     for name, learning, params in [
-        ("digits", None, {}),
+        ("synthetic", None, {}),
         ("table", None, {"file": sites, "ignore": "a", "scale": "min_max", "test_fraction": 0.4}),
         ("table", None, {"file": sites, "test_file": {"chur": saved("held.csv", table())}}),
         ("table", by_column, {"file": saved("towns.csv", table(town=np.resize(list("pqr"), 40)))}),
@@ -293,3 +301,48 @@ def test_dates_were_features(zone):
 def test_masks_were_features():
     then, since = around(AS_IN_SCRIPTS, pd.DataFrame({"ids": list(X), "mask": list(X > 0), "label": Y % 2}))
     assert (then.feature_names, since.feature_names) == (("ids", "mask"), ("ids",))
+
+
+@pytest.mark.parametrize("revision", [FIRST, before(AS_MEANT)])
+def test_index_lists_counted_the_shuffled_digits(revision):
+    then, now = read(revision, "digits"), read(AS_MEANT, "digits")
+    assert then.merkle_root() == now.merkle_root()
+    assert then.source_rows.tolist() == list(range(1198)) != now.source_rows.tolist()
+
+
+def test_the_columns_of_pairs_were_matched_by_position():
+    x, y = table()[["a", "b"]], np.arange(40) % 2
+    then, now = around(AS_MEANT, (x, y, x[["b", "a"]], y))
+    assert then.x_test.tolist() == now.x_test[:, ::-1].tolist()
+
+
+def test_users_were_numbers():
+    file = saved("beds.csv", table(owner=np.resize(["1.1", "1.10", "2.5"], 40)))
+    then, now = around(AS_MEANT, "table", file=file, user="owner")
+    assert (then.user_names, now.user_names) == (("1.1", "2.5"), ("1.1", "1.10", "2.5"))
+    cards = table(owner=2**62 + np.arange(40) % 2)
+    assert [len(data.user_names) for data in around(AS_MEANT, cards, user="owner", test=table())] == [1, 2]
+
+
+def test_durations_were_shifted_and_in_files_left_out():
+    frame = table(wait=pd.to_timedelta(np.arange(40) % 20 + 3.5 + np.arange(40), unit="s"))
+    then, now = around(AS_MEANT, frame, scale="none")
+    assert (then.x_train[:, 2] + 3.5).tolist() == now.x_train[:, 2].tolist()
+    assert [data.input_shape for data in around(AS_MEANT, "table", file=saved("waits.csv", frame))] == [
+        (2,),
+        (3,),
+    ]
+
+
+@pytest.mark.parametrize(("last", "name"), [("about 1", "about 1"), ('"2', "2")])
+def test_a_dirty_label_was_a_class(last, name):
+    file = saved("dirty.csv", table(labels=(0, 1)).to_csv(index=False) + f"1,2,{last}\n")
+    assert read(before(AS_MEANT), "table", file=file).class_names == ("0", "1", name)
+    with pytest.raises(UserError, match=r"dirty.csv:42"):
+        read(AS_MEANT, "table", file=file)
+
+
+def test_a_bar_within_cells_was_the_separator():
+    text = "x,tags,label\n" + "".join(f"{row % 3},a|b,{row % 2}\n" for row in range(40))
+    then, now = around(AS_MEANT, "table", file=saved("bars.csv", text), label=-1)
+    assert (then.feature_names, now.feature_names) == (("0",), ("x",))

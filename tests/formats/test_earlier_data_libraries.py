@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from simdfl.formats.revisions import AS_IN_TORCH, AS_YIELDED, IMAGES_AS_STORED
+from simdfl.formats.revisions import AS_IN_SCRIPTS, AS_IN_TORCH, AS_YIELDED, IMAGES_AS_STORED
 from tests.formats.earlier_samples import all_samples, around, read, table
 
 pytestmark = pytest.mark.extended
@@ -127,3 +127,8 @@ def test_a_stream_of_rows_was_read_without_its_format():
     stream = rows.to_iterable_dataset().with_format("torch")
     then, since = around(AS_YIELDED, stream, {"model": torch.nn.Linear(3, 2)})
     assert (max(values(then)), max(values(since))) == (1, 255)
+
+
+def test_a_loader_kept_its_last_batch():
+    then, now = around(AS_IN_SCRIPTS, tools.DataLoader(ROWS, 5, drop_last=True))
+    assert (then.drop_last, now.drop_last) == (frozenset(), {True})

@@ -107,7 +107,7 @@ def decode(raw: bytes, name: str, encoding: str | None = None) -> str:
     except (ValueError, LookupError) as error:
         what = "no text" if encoding is None else f"no text in the encoding {encoding}"
         raise UserError(f"{name}: is {what}; save it as UTF-8 text") from error
-    if "\0" in text and text.count("\0") > 2 + len(text) // 1000:
+    if not decoding.is_text(text):
         raise UserError(f"{name}: is no text; save it as UTF-8 text")
     return decoding.with_line_feeds(text.lstrip("\ufeff").rstrip("\x1a"))
 

@@ -20,6 +20,7 @@ from simdfl.data.libraries.yielded import (
     WHERE,
     ImageInMode,
     Reading,
+    as_nested_lists,
     bounded,
     in_memory,
     is_pil_image,
@@ -124,13 +125,9 @@ def _is_same_cell(yielded: Any, stored: Any) -> bool:
     if numbers.dtype.kind not in "biuf":
         return True
     with np.errstate(over="ignore"):
-        return np.array_equal(numbers.astype(np.float32), np.array(_nested(stored), np.float32), equal_nan=True)
-
-
-def _nested(cell: Any) -> Any:
-    """Return arrays of arrays, as Arrow gives them, as lists."""
-    holds_objects = getattr(cell, "ndim", 0) and cell.dtype.hasobject
-    return [_nested(part) for part in cell] if holds_objects else cell
+        return np.array_equal(
+            numbers.astype(np.float32), np.array(as_nested_lists(stored), np.float32), equal_nan=True
+        )
 
 
 def _iterated(dataset: Any, place: Place) -> Any:

@@ -79,6 +79,12 @@ def as_numpy(value: Any) -> Any:
         return value.to_dense().float().numpy(force=True)
 
 
+def as_nested_lists(cell: Any) -> Any:
+    """Return arrays of arrays, as Arrow gives them, as lists."""
+    holds_objects = getattr(cell, "ndim", 0) and cell.dtype == "object"
+    return [as_nested_lists(part) for part in cell] if holds_objects else cell
+
+
 def in_memory(value: Any) -> Any:
     """Return a sample that depends on no open file, and on no tensor or buffer that its source uses again."""
     if isinstance(value, (int, float, str)):

@@ -4,7 +4,8 @@
 * ``texts``, ``text_files``: windows of tokens, and the files that hold text
 * ``tables``: the data set ``table``; ``frames`` reads its file formats, and ``table_records`` makes samples of
   rows
-* ``features``, ``spellings``, ``row_numbers``: encoding columns; variant spellings; index columns
+* ``features``, ``spellings``, ``row_numbers``, ``dirty_cells``: encoding columns; variant spellings; index
+  columns; words among numbers
 * ``image_folders``, ``array_files``: the data sets ``image_folder`` and ``arrays``
 * ``pixels``, ``image_arrays``: decoding image files; the order of axes and the scale of images in arrays
 * ``own_arrays``, ``containers``: data given in Python

@@ -21,12 +21,11 @@ from simdfl.data.files.sizes import UNPACKED_BYTES, too_large
 from simdfl.data.labels import listed
 from simdfl.data.loaders.own_arrays import of_pairs
 from simdfl.data.loaders.pixels import check_values
-from simdfl.data.named_splits import check_apart
-from simdfl.data.sites import by_site
+from simdfl.data.named_splits import check_apart, files_by_site
 from simdfl.data.splits import find_splits
 from simdfl.data.splitting import WHERE
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import NamedFile, named_file
+from simdfl.inputs.named_files import NamedFile
 from simdfl.notices import INPUT_NOTE, notify
 
 
@@ -59,7 +58,7 @@ def load_arrays(
         What the arrays of samples and of labels are called, in place of words such as x, images, y or labels.
     """
     files = _files(file, "file", folder)
-    test_files = {} if test_file is None else _files(test_file, "test_file", folder)
+    test_files = _files(test_file, "test_file", folder)
     check_apart(list(files.values()), list(test_files.values()))
     pairings = [pair_arrays(some, features, label) for some in (files, test_files) if some]
     if unused := [str(stored) for pairing in pairings for stored in pairing.unused]:
@@ -91,10 +90,7 @@ def _note_sites(pairing: Pairing, tests: dict[str, Any]) -> None:
 
 
 def _files(given: Any, key: str, folder: Path) -> dict[str, NamedFile]:
-    where, named = f"{WHERE}.params.{key}", by_site(given)
-    if not named:
-        raise UserError(f"{where}: must name a file or list some, got a {type(given).__name__}")
-    files = {site: named_file(name, where, folder) for site, name in named.items()}
+    files = files_by_site(given, key, folder)
     for file in files.values():
         if not holds_arrays(file):
             raise UserError(f"{file.name}: is no .npz or .npy file, or is cut short; write it with numpy.savez")

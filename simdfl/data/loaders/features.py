@@ -18,7 +18,7 @@ import numpy as np
 import pandas as pd
 
 from simdfl.data.labels import listed
-from simdfl.data.libraries.yielded import ImageInMode
+from simdfl.data.libraries.yielded import ImageInMode, as_nested_lists
 from simdfl.data.loaders.pixels import LOSSY_FORMATS, Size, decode_images, is_image
 from simdfl.data.splitting import WHERE, note_unused
 from simdfl.data.tabular.numerals import NEVER_VALUES
@@ -161,7 +161,7 @@ def _holds_dates(column: pd.Series) -> bool:
 
 def _are_bits(cell: Any) -> bool:
     try:
-        numbers = np.asarray(_nested(cell), float)
+        numbers = np.asarray(as_nested_lists(cell), float)
     except (TypeError, ValueError):  # reading the column tells why
         return False
     return bool(((numbers == 0) | (numbers == 1)).all())
@@ -207,6 +207,8 @@ def note_near_misses(name: object, values: Iterable[str]) -> None:
 def as_numbers(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndarray | None:
     """Return a column as float64 (n,) with NaN where a value is missing, or None if it holds categories.
 
+    Durations become their seconds, and dates the seconds since the earliest.
+
     Raises
     ------
     UserError
@@ -215,7 +217,7 @@ def as_numbers(column: pd.Series, place: Place, is_portable: bool = False) -> np
     if isinstance(column.dtype, pd.CategoricalDtype):
         return None
     if column.dtype.kind in "mM":
-        since = column - column.min()
+        since: Any = column - column.min() if column.dtype.kind == "M" else column
         seconds = since / np.timedelta64(1, "s") if is_portable else since.dt.total_seconds()
         numbers = seconds.to_numpy(float, na_value=np.nan)
     elif column.dtype.kind in "biuf":
@@ -227,16 +229,17 @@ def as_numbers(column: pd.Series, place: Place, is_portable: bool = False) -> np
         is_word = np.isnan(numbers) & ~are_missing(texts)
         if np.count_nonzero(~np.isnan(numbers)) <= is_word.sum():
             return None
-        _refuse(is_word, column, place, f"among numbers; correct it, {OTHER_CURES}")
+        refuse_cells(is_word, column, place, f"among numbers; correct it, {OTHER_CURES}")
         if is_portable:  # Python's parser rounds correctly, that of pandas does not
             numbers = np.array(
                 [float(text) if known else np.nan for text, known in zip(texts, ~np.isnan(numbers))]
             )
-    _refuse(abs(numbers) > LARGEST, column, place, "which is too large; correct it, or empty the cell")
+    refuse_cells(abs(numbers) > LARGEST, column, place, "which is too large; correct it, or empty the cell")
     return numbers
 
 
-def _refuse(is_wrong: np.ndarray, column: pd.Series, place: Place, why: str) -> None:
+def refuse_cells(is_wrong: np.ndarray, column: pd.Series, place: Place, why: str) -> None:
+    """Refuse the first of some cells (n,) bool, if there is any; `why` follows its text."""
     if is_wrong.any():
         row = int(is_wrong.argmax())
         raise UserError(f"{place(row)}: the column {column.name!r} holds {str(column.iloc[row])!r:.40}, {why}")
@@ -291,7 +294,11 @@ def stack(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndar
     for row, value in enumerate(column):
         try:
             with np.errstate(over="ignore"):
-                array = pixels_of(value, is_portable) if is_image(value) else np.array(_nested(value), np.float32)
+                array = (
+                    pixels_of(value, is_portable)
+                    if is_image(value)
+                    else np.array(as_nested_lists(value), np.float32)
+                )
         except (OSError, TypeError, ValueError):
             array = np.array(np.nan)
         if not (array.size and np.isfinite(array).all()) or (arrays and array.shape != arrays[0].shape):
@@ -302,11 +309,6 @@ def stack(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndar
             )
         arrays.append(array)
     return np.stack(arrays)
-
-
-def _nested(value: Any) -> Any:
-    """Return arrays of arrays, as Arrow gives them, as lists."""
-    return [_nested(item) for item in value] if getattr(value, "dtype", None) == np.dtype(object) else value
 
 
 def pixels_of(image: Any, is_portable: bool) -> np.ndarray:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -38,6 +38,10 @@ from simdfl.notices import INPUT_NOTE, Notice, collecting, notify
 from simdfl.support.memo import Memo
 
 LISTED_COLUMNS = 20
+DURATION = re.compile(r"-?\d+ days \+?\d\d:\d\d:\d\d(\.\d+)?")
+"""As pandas writes one."""
+
+ColumnReader = Callable[[Table, int], pd.Series]
 
 _parsed = Memo(2)
 """The tables of the latest training and test files, with their notices."""
@@ -168,7 +172,7 @@ def read_sources(files: Sequence[NamedFile], roles: Roles, layout: Mapping[str, 
 
     def read() -> tuple[list[Source], list[str]]:
         with collecting() as notices:
-            return [read_source(file, roles, layout) for file in files], notices
+            return [parse_source(file.read(), file.name, roles, layout) for file in files], notices
 
     key = (tuple(file.found for file in files), repr((roles, layout)))
     sources, notices = _parsed.get(key, read)
@@ -177,13 +181,18 @@ def read_sources(files: Sequence[NamedFile], roles: Roles, layout: Mapping[str, 
     return sources
 
 
-def read_source(file: NamedFile, roles: Roles, layout: Mapping[str, Any]) -> Source:
-    """Read a table's file; `layout` has arguments of :func:`~simdfl.data.tabular.read_table`."""
-    return parse_source(file.read(), file.name, roles, layout)
+def parse_source(
+    content: bytes,
+    name: str,
+    roles: Roles,
+    layout: Mapping[str, Any],
+    read_cells: Callable[..., Source] | None = None,
+) -> Source:
+    """Return the table in the bytes of a CSV, TSV, JSON, Parquet or Arrow file.
 
-
-def parse_source(content: bytes, name: str, roles: Roles, layout: Mapping[str, Any]) -> Source:
-    """Return the table in the bytes of a CSV, TSV, JSON, Parquet or Arrow file."""
+    `layout` has arguments of :func:`~simdfl.data.tabular.read_table`, and `read_cells` replaces
+    :func:`read_separated`.
+    """
     raw = unpack(content, name)
     stated = [key for key, value in layout.items() if value is not None]
     if is_parquet(raw):
@@ -195,7 +204,7 @@ def parse_source(content: bytes, name: str, roles: Roles, layout: Mapping[str, A
         source = replace(as_source(frame_of_records(records), name), lines=lines)
         stated = [key for key in stated if key != "encoding"]
     else:
-        return read_separated(raw, name, roles, layout)
+        return (read_cells or read_separated)(raw, name, roles, layout)
     for key in stated:
         note_unused(key, f" on {name}, which is no CSV file")
     return source
@@ -244,15 +253,18 @@ def read_separated(raw: bytes, name: str, roles: Roles, layout: Mapping[str, Any
         _note_doubtful_header(table)
     if not raw.rstrip(b"\0").endswith((b"\n", b"\r")):
         _note_cut_cell(table)
-    keys = _matching(table.columns, [*(roles.label or USUAL_LABELS), *roles.user])
+    return source_of_cells(table, roles, dict.fromkeys(_matching(table.columns, roles.user), _identifiers))
+
+
+def source_of_cells(table: Table, roles: Roles, readers: Mapping[str, ColumnReader]) -> Source:
+    """Return a table's columns as their roles ask for them, unless one of the `readers` is given for a column."""
+    labels = _matching(table.columns, roles.label or USUAL_LABELS)
     texts = set(_matching(table.columns, [*roles.ignore, *roles.categorical]))
     if roles.features:
-        texts |= set(table.columns) - {*keys, *_matching(table.columns, roles.features)}
-    columns = {
-        column: _read_column(table, index, column in texts, column in keys)
-        for index, column in enumerate(table.columns)
-    }
-    return Source(name, pd.DataFrame(columns, copy=False), table.lines)
+        texts |= set(table.columns) - {*labels, *_matching(table.columns, [*roles.features, *roles.user])}
+    chosen = dict.fromkeys(labels, numbers_or_texts) | dict(readers) | dict.fromkeys(texts, cell_texts)
+    columns = {name: chosen.get(name, _feature)(table, index) for index, name in enumerate(table.columns)}
+    return Source(table.name, pd.DataFrame(columns, copy=False), table.lines)
 
 
 def _note_doubtful_header(table: Table) -> None:
@@ -276,15 +288,45 @@ def _note_cut_cell(table: Table) -> None:
             notify(Notice(sentence, "truncated_file", WHERE).quoting(cell, "the beginning of a value"))
 
 
-def _read_column(table: Table, index: int, is_text: bool, is_key: bool) -> pd.Series:
-    """Return a column as numbers or texts; labels and users are texts if any of them is."""
-    words = None if is_text or not table.is_numeric(index) else table.words(index)
-    if words is None or (is_key and words):
-        return pd.Series(table.texts(index), dtype=object).where(lambda column: column != "")
-    if words:
-        row = next(row for row, cell in enumerate(table.cells[index]) if cell in words)
-        raise table.mistake(row, index, f"stands among numbers; correct it, {OTHER_CURES}")
-    return pd.Series(table.numbers(index), copy=False)
+def cell_texts(table: Table, index: int) -> pd.Series:
+    """Return a column as texts, which are missing where a cell is empty."""
+    return pd.Series(table.texts(index), dtype=object).where(lambda column: column != "")
+
+
+def numbers_or_texts(table: Table, index: int) -> pd.Series:
+    """Return a column as numbers, unless it holds a word."""
+    return cell_texts(table, index) if table.words(index) else pd.Series(table.numbers(index), copy=False)
+
+
+def _identifiers(table: Table, index: int) -> pd.Series:
+    """Return users as they are written, but without the ending of integers that were saved as ``7.0``."""
+    texts = cell_texts(table, index)
+    if table.words(index):
+        return texts
+    texts = texts.mask(texts.str.lower().isin(numerals.MISSING))
+    are_integers = texts.str.fullmatch(r"-?\d+([.,]0)?", na=True).all()
+    return texts.str.replace(r"[.,]0$", "", regex=True) if are_integers else texts
+
+
+def _feature(table: Table, index: int) -> pd.Series:
+    """Return a column as numbers if most cells are, or as durations; else as texts."""
+    first = [cell for cell in table.cells[index][:SAMPLE_ROWS] if not numerals.is_missing(cell)]
+    if table.is_numeric(index):
+        wrong, what = table.words(index), "numbers"
+        column = numbers_or_texts(table, index)
+    elif 2 * sum(map(bool, map(DURATION.fullmatch, first))) > len(first):
+        texts = cell_texts(table, index)
+        column = pd.to_timedelta(texts.where(texts.str.fullmatch(DURATION, na=False)), errors="coerce")
+        wrong, what = (
+            {cell for cell in texts[column.isna()].dropna() if not numerals.is_missing(cell)},
+            "durations",
+        )
+    else:
+        return cell_texts(table, index)
+    if wrong:
+        row = next(row for row, cell in enumerate(table.cells[index]) if cell in wrong)
+        raise table.mistake(row, index, f"stands among {what}; correct it, {OTHER_CURES}")
+    return column
 
 
 def as_source(table: Any, name: str, roles: Roles | None = None) -> Source:

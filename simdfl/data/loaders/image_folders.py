@@ -19,8 +19,7 @@ from simdfl.data.files.data_folders import contents_of, named_folder
 from simdfl.data.files.folder_layout import ClassFolders, Layout, is_image, part_name, read_layout, title_of
 from simdfl.data.labels import listed
 from simdfl.data.loaders.pixels import Size
-from simdfl.data.named_splits import check_apart, divide
-from simdfl.data.sites import by_site
+from simdfl.data.named_splits import check_apart, divide, files_by_site
 from simdfl.data.splitting import WHERE, note_unused
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile
@@ -72,14 +71,16 @@ def load_image_folder(
     label, user : str, optional
         In Hugging Face's folders, the column to predict, and the column that says whose an image is.
     """
-    from simdfl.data.loaders.frames import Roles
+    from simdfl.data.loaders.frames import Roles, parse_source
     from simdfl.data.loaders.table_records import make_dataset
 
     roles = Roles.of(label, None, None, None, user)
-    folders = _folders(file, "file", folder)
-    test_folders = {} if test_file is None else _folders(test_file, "test_file", folder)
+    folders = files_by_site(file, "file", folder, named_folder)
+    test_folders = files_by_site(test_file, "test_file", folder, named_folder)
     check_apart(list(folders.values()), list(test_folders.values()))
-    parts, tests = (read_folders(some, roles, class_folders, read_layout) for some in (folders, test_folders))
+    parts, tests = (
+        read_folders(some, roles, class_folders, read_layout, parse_source) for some in (folders, test_folders)
+    )
     trained, tested = divide(parts, tests, lambda source: source.has_labels(roles))
     sources, owners = [one.part for one in tested], [one.owner for one in tested]
     dataset = make_dataset(trained, sources, roles, rng, classes, test_fraction, "standard", None, owners, size)
@@ -96,17 +97,17 @@ def _note_sites(sites: list[str], class_names: Sequence[str], class_folders: Cla
     notify(Notice(sentence, "folder_sites", WHERE).quoting(classes))
 
 
-def _folders(given: Any, key: str, data: Path) -> dict[str, NamedFile]:
-    where, named = f"{WHERE}.params.{key}", by_site(given)
-    if not named:
-        raise UserError(f"{where}: must name a folder or list some, got a {type(given).__name__}")
-    return {site: named_folder(name, where, data) for site, name in named.items()}
-
-
 def read_folders(
-    folders: Mapping[str, NamedFile], roles: Roles, class_folders: ClassFolders, lay_out: Callable[..., Layout]
+    folders: Mapping[str, NamedFile],
+    roles: Roles,
+    class_folders: ClassFolders,
+    lay_out: Callable[..., Layout],
+    parse: Callable[..., Source],
 ) -> dict[str, Source]:
-    """Return a table for each site and split of some folders; `lay_out` tells what their paths mean."""
+    """Return a table for each site and split of some folders.
+
+    `lay_out` tells what their paths mean, and `parse` reads their tables.
+    """
     from simdfl.data.loaders.frames import joined
 
     parts = {}
@@ -120,7 +121,7 @@ def read_folders(
             if layout.kind == "images":
                 source = _of_images(names, layout, contents, title)
             else:
-                tables = [_of_table(name, layout, contents, title, roles) for name in names]
+                tables = [_of_table(name, layout, contents, title, roles, parse) for name in names]
                 source = joined(
                     [_in_part(table, layout.divided.get(name), part, title) for name, table in zip(names, tables)]
                 )
@@ -163,13 +164,18 @@ def _with_common_classes(parts: dict[str, Source]) -> dict[str, Source]:
     }
 
 
-def _of_table(name: str, layout: Layout, contents: Mapping[str, bytes], title: str, roles: Roles) -> Source:
+def _of_table(
+    name: str,
+    layout: Layout,
+    contents: Mapping[str, bytes],
+    title: str,
+    roles: Roles,
+    parse: Callable[..., Source],
+) -> Source:
     """Return a shard, or metadata with the images in place of their names."""
-    from simdfl.data.loaders.frames import parse_source
-
     if layout.kind == "shards":
-        return parse_source(contents[name], f"{title}/{name}", roles, {})
-    source = parse_source(contents[name], f"{title}/{name}", replace(roles, categorical=[FILE_NAME]), {})
+        return parse(contents[name], f"{title}/{name}", roles, {})
+    source = parse(contents[name], f"{title}/{name}", replace(roles, categorical=[FILE_NAME]), {})
     if not source.has_column(FILE_NAME):
         raise UserError(
             f"{source.name}: has no column {FILE_NAME}; add one with each image's path, or "

@@ -186,16 +186,18 @@ def _as_dataset(
     name: str, rng: np.random.Generator, train: Arrays, test: Arrays, n_train: int | None, n_test: int | None
 ) -> Dataset:
     sides: list[Arrays] = []
+    rows = {}
     for key, (images, labels), count in (("n_train", train, n_train), ("n_test", test, n_test)):
         if len(labels) and labels.max() >= N_CLASSES:
             raise UserError(
                 f"{WHERE}: {name!r} has labels 0 to {N_CLASSES - 1}, a file holds {labels.max()}; get it again"
             )
-        chosen = choose(rng, len(labels), count, f"{WHERE}.params.{key}")
+        chosen = rows[key] = choose(rng, len(labels), count, f"{WHERE}.params.{key}")
         sides.append((images[chosen].astype(np.float32) / PIXEL_MAX, labels[chosen].astype(np.int32)))
     if sides[0][0].shape[1:] != sides[1][0].shape[1:]:
         raise UserError(f"{WHERE}: training and test images of {name!r} differ in size; get the files again")
-    return Dataset(name, *sides[0], *sides[1], N_CLASSES)
+    dataset = Dataset(name, *sides[0], *sides[1], N_CLASSES)
+    return dataset if n_train is None else dataset.drawn_from(len(train[1]), rows["n_train"])
 
 
 def load_mnist(

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.data.dataset import IGNORED, Dataset
-from simdfl.data.labels import are_ignored, read_labels
+from simdfl.data.labels import are_ignored, listed, read_labels
 from simdfl.data.named_splits import divide, tests_by_site
 from simdfl.data.splitting import (
     WHERE,
@@ -18,6 +18,7 @@ from simdfl.data.splitting import (
     split,
     user_numbers,
 )
+from simdfl.data.tabular import key_of
 from simdfl.errors import UserError
 from simdfl.notices import notify
 
@@ -165,6 +166,11 @@ def join_pairs(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.nda
     read = {suffix: _read_pair(pair, suffix, where) for suffix, pair in parts.items()}
     first, *others = read
     for suffix in others:
+        x, y = (
+            _by_name(array, given, model, where, f"{side}{suffix}", f"{side}{first}")
+            for side, array, given, model in zip("xy", read[suffix], parts[suffix], parts[first])
+        )
+        read[suffix] = x, y
         for what, name, one, other in zip(("samples", "targets"), "xy", read[first], read[suffix]):
             if one.shape[1:] != other.shape[1:]:
                 raise UserError(
@@ -175,6 +181,32 @@ def join_pairs(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.nda
     if len({y.dtype.kind in "US" for y in ys if y.dtype.kind != "O"}) > 1:
         raise UserError(f"{where}: some labels are texts and others numbers; give all in one way")
     return np.concatenate(xs), np.concatenate(ys), np.repeat(np.arange(len(xs)), [len(x) for x in xs])
+
+
+def _by_name(array: np.ndarray, given: Any, first: Any, where: str, what: str, first_what: str) -> np.ndarray:
+    """Return the `array` of a `given` table with its columns in the order of the `first`, if both name theirs."""
+    names, wanted = _column_names(given), _column_names(first)
+    if min(len(names), len(wanted)) < 2 or names == wanted:
+        return array
+    if set(names) != set(wanted):
+        names, wanted = ([key_of(name) for name in some] for some in (names, wanted))
+    if len(set(names)) == len(names) == len(wanted) and set(names) == set(wanted):
+        return array[:, [names.index(name) for name in wanted]]
+    if any(some == list(map(str, range(len(some)))) for some in (names, wanted)):  # pandas has numbered them
+        return array
+    raise UserError(
+        f"{where}: {what} has the columns {listed(_column_names(given))}, and {first_what} has "
+        f"{listed(_column_names(first))}; name them alike, or give arrays to pair them by position"
+    )
+
+
+def _column_names(table: Any) -> list[str]:
+    """Return the names of the columns in a table of pandas, Polars or Arrow; none for an array."""
+    kind = type(table)  # an instance of pandas would take a column or a label for the attribute
+    names = (
+        table.column_names if hasattr(kind, "column_names") else table.columns if hasattr(kind, "columns") else ()
+    )
+    return list(map(str, names))
 
 
 def _read_pair(pair: Sequence[Any], suffix: str, where: str) -> tuple[np.ndarray, np.ndarray]:

@@ -19,6 +19,7 @@ from simdfl.data.labels import (
     read_labels,
     renumbered,
 )
+from simdfl.data.loaders.dirty_cells import refuse_dirty_cells
 from simdfl.data.loaders.features import (
     Place,
     are_missing,
@@ -59,6 +60,8 @@ class Cleaning:
     drops_ignored_labels: bool = True
     drops_masks_and_dates: bool = True
     checks_test_labels: bool = True
+    refuses_dirty_cells: bool = True
+    keeps_durations: bool = True
 
 
 def make_dataset(
@@ -101,16 +104,22 @@ def make_dataset(
             raise UserError(f"{WHERE}: no {what} row has a label in {listed(roles.label)}; choose another column")
 
     frame = frame.astype(dict.fromkeys(set(roles.categorical) & set(frame), "category"))
+    if cleaning.refuses_dirty_cells:
+        refuse_dirty_cells(frame, roles.label, features, place)
+    if not cleaning.keeps_durations:
+        durations = [name for name in frame if frame[name].dtype.kind == "m"]
+        frame = frame.assign(**{str(name): frame[name] - frame[name].min() for name in durations})
     is_class_label = roles.label[0] in trained[0].class_columns
     labels = _labels(frame, roles.label, classes, place, is_portable(rng), is_class_label)
     note_near_misses(roles.label[0], labels.names)
     users, names = part if len(trained) > 1 else None, list(by_user)
-    if roles.user:
-        users, names = _users(frame[roles.user[0]], is_test, place)
     n_rows = sum(len(one.frame) for one in trained)
+    if roles.user:  # apart from the test rows, whose missing users would turn long integers into floats
+        of_trained = pd.concat([one[roles.user[0]] for one in frames[: len(trained)]])
+        users, names = _users(of_trained[has_label[:n_rows]], place)
     if tests and users is not None:
         owners = [_owners(one, name, roles.user, names) for one, name in zip_longest(tests, test_names)]
-        users = np.concatenate([users[~is_test], np.concatenate(owners)[has_label[n_rows:]]])
+        users = np.concatenate([users[: np.count_nonzero(~is_test)], np.concatenate(owners)[has_label[n_rows:]]])
     if tests:
         note_own_test(test_fraction)
     else:
@@ -137,7 +146,7 @@ def _owners(test: Source, name: str | None, user: list[str], names: list[str]) -
     if not (user and test.has_column(user[0])):
         return np.full(len(test.frame), names.index(name) if name and name in names else -1)
     texts = as_texts(test.frame[test.column(user[0], "test_file")]).tolist()
-    as_integers = user_numbers((text.removesuffix(".0") for text in texts), names)  # files give them as floats
+    as_integers = user_numbers((text.removesuffix(".0") for text in texts), names)  # they may be floats
     return np.where(np.isin(texts, names), user_numbers(texts, names), as_integers)
 
 
@@ -233,10 +242,10 @@ def _of_categories(column: pd.Series, what: str, is_class_label: bool) -> Labels
     return labels
 
 
-def _users(column: pd.Series, is_test: np.ndarray, place: Place) -> tuple[np.ndarray, list[str]]:
+def _users(column: pd.Series, place: Place) -> tuple[np.ndarray, list[str]]:
     """Return whose each row is (n,), by numbers in the natural order of the values, and these values."""
     texts = as_texts(column)
-    lacks = (texts == "") & ~is_test
+    lacks = texts == ""
     if lacks.any():
         raise UserError(
             f"{place(int(lacks.argmax()))}: the column {column.name!r} does not say whose row this is; fill it in"
@@ -247,5 +256,5 @@ def _users(column: pd.Series, is_test: np.ndarray, place: Place) -> tuple[np.nda
         column.groupby(codes).first().tolist() if column.dtype.kind in "iuf" else list(map(natural_key, values))
     )
     order = pd.Series(keys).sort_values(kind="stable").index.to_numpy()
-    ending = ".0" if column.dtype.kind == "f" else ""  # a file's integers have been read as floats
+    ending = ".0" if column.dtype.kind == "f" else ""  # pandas keeps integers as floats beside a missing one
     return np.asarray(order.argsort()[codes]), [str(value).removesuffix(ending) for value in values[order]]

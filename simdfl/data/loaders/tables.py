@@ -13,11 +13,10 @@ import numpy as np
 
 from simdfl.data.dataset import Dataset
 from simdfl.data.loaders.pixels import Size
-from simdfl.data.named_splits import check_apart, divide, tests_by_site
-from simdfl.data.sites import by_site
+from simdfl.data.named_splits import check_apart, divide, files_by_site, tests_by_site
 from simdfl.data.splitting import WHERE
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import NamedFile, named_file
+from simdfl.inputs.named_files import NamedFile
 
 Scale = Literal["standard", "min_max", "none"]
 Column = str | int
@@ -88,10 +87,8 @@ def load_table(
     def sources(key: str, given: Any) -> dict[str, Any]:
         if _is_table(given):
             return {"": as_source(given, "the table" if key == "file" else "the test table", roles)}
-        where, named = f"{WHERE}.params.{key}", by_site(given)
-        if not named:
-            raise UserError(f"{where}: must name a file or list some, got a {type(given).__name__}")
-        files = [named_file(name, where, folder) for name in named.values()]
+        named = files_by_site(given, key, folder)
+        files = list(named.values())
         read = read_sources(files, roles, layout)
         file_of.update(zip(map(id, read), files))
         return dict(zip(named, read))

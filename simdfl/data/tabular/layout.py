@@ -5,8 +5,11 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from functools import partial
+from itertools import islice
 from statistics import median_high
+from typing import TYPE_CHECKING
+
+import numpy as np
 
 from simdfl.data.files.packing import decode, unpack
 from simdfl.data.files.parquet import is_parquet, labelled_columns, read_parquet
@@ -23,15 +26,18 @@ from simdfl.data.tabular.rows import (
 from simdfl.data.tabular.table import Table, from_columns, key_of
 from simdfl.errors import UserError
 
+if TYPE_CHECKING:
+    from simdfl.data.tabular.cells import Grid
+
 QUOTED_CELL = re.compile(r""" \(['"].*['"]\)""")
 """The form in which a table's notes quote a cell, so that it can be left out for private data."""
 TITLE_ROWS = 30
 """The header is looked for among this many rows."""
-LONG_CHARACTERS = 200_000
-"""A longer text is read with pyarrow."""
 TOTALS = {"total", "totals", "sum", "grandtotal", "subtotal"}
 """First cells of a last row that sums up the others."""
 RULE = re.compile(r"(?=.*(---|===))[-=:+|]+")
+NO_DATA = r"^[-=:+|]*$"
+"""A cell of a drawn line, or of an empty row."""
 UNIT = re.compile(r"[(\[].*[)\]]|[mµun]?s|[kmg]?(bps|bit/s|b/s)|[kcm]?[mg]|%|-|", re.IGNORECASE)
 
 
@@ -76,41 +82,58 @@ def read_table(
     stated, text = stated_separator(decode(raw, name, encoding))
     if separator is not None and len(separator) != 1:
         raise UserError(f"{name}: the separator {separator!r} is not one character; give one such as ';'")
-    separator = separator or stated or find_separator(text, name)
+    separator = separator or stated or find_separator(text)
     expected = {key_of(word) for word in expect} - {""}
-    lay_out = partial(_lay_out, name, header, expected, separator, decimal)
-    if len(text) <= LONG_CHARACTERS:
-        return lay_out(split_rows(text, separator, name))
-    from simdfl.data.tabular.bulk import read_long
-
-    is_unchanged = encoding is None and text.isascii() and len(text) == len(raw) and b"\r" not in raw
-    raw = raw if is_unchanged else text.encode(errors="replace")
-    del text  # its memory serves the columns
-    return read_long(raw, separator, name, lay_out)
-
-
-def _lay_out(
-    name: str, header: bool | None, expected: set[str], separator: str, decimal: str | None, split: Iterable[Row]
-) -> Table:
-    """Return the table in the rows of a file."""
-    rows = [row for row in split if not is_rule(row[1])]
-    if all(is_comment(cells) for _, cells in rows):
+    head = [row for row in islice(split_rows(text, separator, name), 2 * SAMPLE_ROWS) if not is_rule(row[1])]
+    if all(is_comment(cells) for _, cells in head):
         raise UserError(f"{name}: is empty; give a table with a header and rows")
-    width = _usual_width(rows)
-    first = _first_row([cells for _, cells in rows[:SAMPLE_ROWS]], width, expected)
-    title = "\n".join(" ".join(cells).strip() for _, cells in rows[:first])
-    unread = [line for line, cells in rows[:first] if not is_comment(cells) and filled(cells) > 1]
-    notes = (
-        [f"{name}: the table begins in line {rows[first][0]}; the lines above it are left out."] if unread else []
-    )
-    top, body = rows[first], [row for row in rows[first + 1 :] if not _is_remark(row[1], width)]
-    has_header = _is_header(top[1], body, expected) if header is None else header
-    names, body = _take_header(top, body, name, notes) if has_header else ([], [top, *body])
+    width = _usual_width(head)
+    first = _first_row([cells for _, cells in head[:SAMPLE_ROWS]], width, expected)
+    top, titles = head[first], [cells for _, cells in head[:first]]
+    notes = []
+    if any(not is_comment(cells) and filled(cells) > 1 for cells in titles):
+        notes.append(f"{name}: the table begins in line {top[0]}; the lines above it are left out.")
+    if header is None:
+        header = _is_header(top[1], _rows_below(top, head, width), expected)
+
+    from simdfl.data.tabular.cells import read_grid  # it imports pyarrow
+
+    grid = read_grid(text, separator, width, name)
+    is_examined = _to_examine(grid, top[1] if header else [], head[-1][0])
+    body = _rows_below(top, grid.rows(is_examined), width)
+    names, body = _take_header(top, body, name, notes) if header else ([], [top, *body])
     body = without_footer(body, name, notes)
     if not body:
         raise UserError(f"{name}: has a header and no rows; add the rows below line {top[0]}")
-    columns, cells = _as_columns(names, body, name)
-    return Table(name, columns, cells, [line for line, _ in body], has_header, title, notes, separator, decimal)
+    lines, columns = grid.joined(~is_examined, body, _common_width(names, body, name))
+    names, cells = _used_columns(names, columns)
+    title = "\n".join(" ".join(cells).strip() for cells in titles)
+    return Table(name, names, cells, lines, header, title, notes, separator, decimal)
+
+
+def _to_examine(grid: Grid, header: list[str], last_of_head: int) -> np.ndarray:
+    """Return which rows (n,) may be no data, or wrong; all others are taken as they are.
+
+    These are the rows at both ends, comments, drawn lines, repeats of the header, and rows that go beyond it.
+    """
+    is_doubtful = (grid.lines <= last_of_head) | grid.columns[0].matching(f"^({'|'.join(COMMENTS)})")
+    is_doubtful[-SAMPLE_ROWS:] = True
+    index = next((index for index, cell in enumerate(header[: len(grid.columns)]) if cell), 0)
+    is_doubtful |= grid.columns[index].matching(NO_DATA)
+    if header:
+        is_doubtful |= grid.columns[index].equal_to(header[index])
+        for column in grid.columns[len(header) :]:
+            is_doubtful |= ~column.equal_to("")
+    return is_doubtful
+
+
+def _rows_below(top: Row, rows: list[Row], width: int) -> list[Row]:
+    """Return the rows below the first one of the table, without comments and drawn lines."""
+    return [
+        (line, cells)
+        for line, cells in rows
+        if line > top[0] and not (is_rule(cells) or _is_remark(cells, width))
+    ]
 
 
 def is_rule(cells: list[str]) -> bool:
@@ -231,7 +254,7 @@ def _take_header(top: Row, body: list[Row], name: str, notes: list[str]) -> tupl
     names = [names[0].removeprefix("# "), *names[1:]]
     if len(body) > 1 and are_units(body[0][1]) and _has_numbers(body[1][1]):
         names, body = with_units(names, body[0][1]), body[1:]
-    is_numbered = all(cells[0] == str(row + 1) for row, (_, cells) in enumerate(body))
+    is_numbered = all(cells[0] == str(row + 1) for row, (_, cells) in enumerate(body[:SAMPLE_ROWS]))
     lacks_one = all(len(cells) == len(names) + 1 and cells[-1] for _, cells in body)
     return (["", *names] if is_numbered and lacks_one else names), body  # R has no name above the rows' numbers
 
@@ -251,8 +274,8 @@ def without_footer(body: list[Row], name: str, notes: list[str]) -> list[Row]:
     return body[:end]
 
 
-def _as_columns(names: list[str], body: list[Row], name: str) -> tuple[list[str], list[Sequence[str]]]:
-    """Return names and cells of the columns that hold anything."""
+def _common_width(names: list[str], body: list[Row], name: str) -> int:
+    """Return the number of columns; a row may only lack, or add, empty cells without a name at its end."""
     width = len(names) or Counter(len(cells) for _, cells in body).most_common(1)[0][0]
     least = max((column + 1 for column, word in enumerate(names) if word), default=width)
     for line, cells in body:
@@ -260,9 +283,12 @@ def _as_columns(names: list[str], body: list[Row], name: str) -> tuple[list[str]
             cause = "quote cells that hold the separator" if len(cells) > width else "fill in or remove the row"
             others = "the header has" if names else "other rows have"
             raise UserError(f"{name}:{line}: has {len(cells)} cells, and {others} {width}; {cause}")
-    padded = (cells if len(cells) == width else (cells + [""] * width)[:width] for _, cells in body)
-    columns = list(zip(*padded))
-    kept = [index for index, cells in enumerate(columns) if (names and names[index]) or any(cells)]
+    return width
+
+
+def _used_columns(names: list[str], columns: Sequence[Sequence[str]]) -> tuple[list[str], list[Sequence[str]]]:
+    """Return names and cells of the columns that have a name, or hold anything."""
+    kept = [index for index, cells in enumerate(columns) if (names and names[index]) or cells[0] or any(cells)]
     found = [names[index] for index in kept] if names else [str(index) for index in range(len(kept))]
     return _distinct(found), [columns[index] for index in kept]
 

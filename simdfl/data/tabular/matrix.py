@@ -35,7 +35,7 @@ def read_matrix(text: str, name: str) -> Table | None:
     ('rtt', ['a', 'b'], [('0', '9'), ('7', '0')])
     """
     stated, text = stated_separator(text)
-    separator = stated or find_separator(text, name)
+    separator = stated or find_separator(text)
     stream = (row for row in split_rows(text, separator, name) if not is_rule(row[1]) and not is_comment(row[1]))
     rows = list(islice(stream, TITLE_ROWS))
     most = max((len(cells) for _, cells in rows), default=0) + TITLE_ROWS

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import csv
-import io
 import re
-from collections import Counter
 from collections.abc import Iterator
-from itertools import islice
 
 from simdfl.errors import UserError
 
-SEPARATORS = ("\t", ";", "|", ",", " ")
-"""In the order in which they are preferred; the blank stands for any run of white space."""
 COMMENTS = ("#", "%", "//", "```")
 SAMPLE_ROWS = 200
+SNIFFED_CHARACTERS = 100_000
+OPAQUE = re.compile(r'(?m)(?:^|(?<=[\t;|, ]))(?:"(?:[^"]++|"")*+"|\[[^][\n]*\]|[^\s;|,]{40,})')
+"""What says nothing of the separator: a quoted cell, a list, or a long word, which takes CleverCSV very long."""
+DECIMAL_COMMA = re.compile(r"(?<![^\s;|])[-+]?\d+,\d+(?![^\s;|])")
 SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[ \t]*\n')
+LINE = re.compile(r"[^\n]*\n|[^\n]+")
 QUOTED_WORD = re.compile(r'"([^"]*)"(?!\S)|(\S+)')
 
 Row = tuple[int, list[str]]
@@ -28,15 +28,16 @@ def split_rows(text: str, separator: str, name: str) -> Iterator[Row]:
     >>> list(split_rows('a, "b, c"\n\n1,2', ",", "x.csv"))
     [(1, ['a', 'b, c']), (3, ['1', '2'])]
     """
+    lines = (line[0] for line in LINE.finditer(text))  # a caller may want only the first of a long text
     if separator == " ":
-        for number, line in enumerate(io.StringIO(text), 1):
+        for number, line in enumerate(lines, 1):
             cells = (
                 [quoted or word for quoted, word in QUOTED_WORD.findall(line)] if '"' in line else line.split()
             )
             if cells:
                 yield number, cells
         return
-    reader, number = csv.reader(io.StringIO(text), delimiter=separator, skipinitialspace=True), 1
+    reader, number = csv.reader(lines, delimiter=separator, skipinitialspace=True), 1
     try:
         for cells in reader:
             cells = list(map(str.strip, cells))
@@ -58,37 +59,30 @@ def is_comment(cells: list[str]) -> bool:
     return cells[0].startswith(COMMENTS)
 
 
-def find_separator(text: str, name: str) -> str:
-    r"""Return the separator that cuts most of the first rows into the same number of cells, at least two.
+def find_separator(text: str) -> str:
+    r"""Return the separator that CleverCSV finds in the first lines, or a semicolon for a single column.
 
-    >>> [find_separator(text, "x") for text in ("a;b\n1,5;2\n", "a b\n1,5 2,5\n", "a,b\nNew York,2\n")]
-    [';', ' ', ',']
+    A blank stands for any run of white space.
+
+    >>> [find_separator(text) for text in ("a;b\n1,5;2\n", "a b\n1,5 2,5\n", "a,b\nNew York,2\n", "a\n1,5\n")]
+    [';', ' ', ',', ';']
     """
-    text = text[:1_000_000]
-    shares = {separator: _agreement(text, separator, name) for separator in SEPARATORS}
-    # Titles split at blanks by chance, and decimal commas split most rows of other tables.
-    enough = 0.6 * max(shares.values())
-    return next((separator for separator, share in shares.items() if share > 0 and share >= enough), ";")
+    from clevercsv import Detector
+
+    beginning = re.sub("[ \0]+", " ", OPAQUE.sub("x", text[:SNIFFED_CHARACTERS])).split("\n")
+    lines = [line.strip(" ") for line in beginning if line.strip() and not line.startswith(COMMENTS)][
+        :SAMPLE_ROWS
+    ]
+    dialect = Detector().detect("\n".join(lines), delimiters=_possible_separators(lines))
+    return (dialect and dialect.delimiter) or ";"
 
 
-def _agreement(text: str, separator: str, name: str) -> float:
-    """Return the share of the first rows that have the usual number of cells; 0 if it is no separator."""
-    try:
-        rows = [cells for _, cells in islice(split_rows(text, separator, name), SAMPLE_ROWS)]
-    except UserError:
-        return 0.0
-    rows = [cells for cells in rows if not is_comment(cells)]
-    widths = Counter(len(cells) for cells in rows if len(cells) > 1)
-    if not widths:
-        return 0.0
-    width, count = widths.most_common(1)[0]
-    if 3 * count < len(rows) or count == 1 < len(rows):
-        return 0.0
-    if separator == "," and all(re.fullmatch(r"[-+]?\d+( +[-+]?\d+)*", cell) for cell in rows[-1]):
-        # Decimal commas leave cells that are two numbers, or a header that is narrower than the rows.
-        torn = any(re.fullmatch(r"\d+( +[-+]?\d+)*( +[-+]?\d{1,2})", cell) for cell in rows[-1])
-        if torn or (width == 2 and len(rows[0]) == 1 == len(rows) - count and " " not in rows[0][0]):
-            return 0.0
-    if separator == " " and len(rows[0]) == 1 and rows[-1][0].isalpha() and not rows[-1][-1][-1:].isdigit():
-        return 0.0  # one column of texts
-    return count / len(rows)
+def _possible_separators(lines: list[str]) -> list[str]:
+    """Return what may separate cells. CleverCSV prefers many cells, and so would cut numbers and names."""
+    bare = [DECIMAL_COMMA.sub("x", line) for line in lines]
+    has_commas = any("," in line for line in bare) or bare[:1] == ["x"]
+    marks = [mark for mark in "\t;|," if has_commas or mark != ","]
+    unmarked = [line for line in lines if " " in line and not any(mark in line for mark in marks)]
+    has_blanks = 2 * len(unmarked) >= len(lines) > 0
+    are_names = has_blanks and " " not in lines[0] and not lines[-1][-1].isdigit()  # below the name of one column
+    return [*marks, " "] if has_blanks and not are_names else marks

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -17,6 +16,8 @@ from simdfl.errors import UserError
 
 if TYPE_CHECKING:
     import pandas as pd
+
+    from simdfl.data.tabular.cells import Cells
 
 USUAL_LABELS = ("label", "labels", "target", "class", "y")
 """Names of the column that is to be predicted."""
@@ -82,19 +83,20 @@ class Table:
 
     def is_numeric(self, column: int) -> bool:
         """Return whether most of the cells that are not missing are numbers; :meth:`numbers` refuses the rest."""
-        counts = self._unread(column)
+        counts = self._held[column].others
         present = len(self) - sum(count for cell, count in counts.items() if numerals.is_missing(cell))
         return 2 * sum(counts[word] for word in self.words(column)) < present or not present
 
     def words(self, column: int) -> set[str]:
         """Return the cells of a column that are neither numbers nor missing."""
-        return {
-            cell for cell in self._unread(column) if not (numerals.is_missing(cell) or numerals.is_number(cell))
-        }
+        others = self._held[column].others
+        return {cell for cell in others if not (numerals.is_missing(cell) or numerals.is_number(cell))}
 
-    def _unread(self, column: int) -> Counter[str]:
-        """Count the cells of a column, but for those that are known to be numbers."""
-        return Counter(self.cells[column])
+    @cached_property
+    def _held(self) -> list[Cells]:
+        from simdfl.data.tabular.cells import Cells  # it imports pyarrow
+
+        return list(map(Cells.of, self.cells))
 
     def numbers(self, column: int, scale: Callable[[str], float] | None = None) -> np.ndarray:
         """Return a column as float64, with NaN for missing values.
@@ -110,16 +112,19 @@ class Table:
         UserError
             For the first cell that is no number, or could be two.
         """
-        return self._read(self.cells[column], column, scale)
-
-    def _read(self, cells: Sequence[str], column: int, scale: Callable[[str], float] | None) -> np.ndarray:
-        values = {}
-        for cell in dict.fromkeys(cells):
+        cells = self._held[column]
+        is_open = np.isnan(cells.plain)
+        if any(mark != self._decimal_mark for mark in cells.marks):
+            is_open |= cells.ambiguous()
+        texts, values = list(cells.where(is_open)), {}
+        for cell in dict.fromkeys(texts):
             try:
                 values[cell] = numerals.read(cell, lambda: self._decimal_mark, scale)
             except ValueError as error:
-                raise self.mistake(self.texts(column).index(cell), column, str(error)) from None
-        return np.fromiter(map(values.__getitem__, cells), np.float64, len(cells))
+                raise self.mistake(int(cells.equal_to(cell).argmax()), column, str(error)) from None
+        numbers = cells.plain * (1.0 if scale is None else scale(""))
+        numbers[is_open] = [values[cell] for cell in texts]
+        return numbers
 
     def mistake(self, row: int, column: int, sentence: str) -> UserError:
         """Build the error about one cell; `sentence` follows its text."""
@@ -130,11 +135,8 @@ class Table:
     def _decimal_mark(self) -> str | None:
         if self.decimal is not None:
             return self.decimal
-        return numerals.decimal_mark(self._telling_cells(), self.separator)
-
-    def _telling_cells(self) -> Iterable[str]:
-        """Return cells that show every decimal mark of the table."""
-        return (cell for cells in self.cells for cell in set(cells))
+        telling = (cell for cells in self._held for cell in (*cells.others, *cells.marks.values()))
+        return numerals.decimal_mark(telling, self.separator)
 
     def frame(self) -> pd.DataFrame:
         """Return the table with lines as its index: numeric columns as float64, others as texts or None."""

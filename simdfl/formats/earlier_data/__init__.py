@@ -1,7 +1,7 @@
 """A stored run's data, read as its release read them, with the building blocks of today's readers.
 
 * ``loading``: from the settings to the data set; ``stored``: what all readers here are given, and splits
-* ``tables``, ``arrays``, ``texts``: the readers of each kind of data
+* ``tables``, ``arrays``, ``texts``: the readers of each kind of data; ``separators``: how cells were told apart
 * ``images``: images in tables and folders; ``libraries``: the data sets and loaders of PyTorch and Hugging Face
 
 Only the data set is reproduced, and no notice or refusal: the run has been made, and its user has been told.
@@ -15,13 +15,13 @@ from collections.abc import Callable
 from functools import partial
 
 from simdfl.data.dataset import Dataset
-from simdfl.formats.revisions import AS_IN_SCRIPTS, is_before
+from simdfl.formats.revisions import AS_MEANT, is_before
 from simdfl.learning.partitioning.peer_data import load_samples
 
 
 def data_reader(revision: str) -> Callable[..., Dataset]:
     """Return what stands for :func:`~simdfl.learning.partitioning.peer_data.load_samples` under a revision."""
-    if not is_before(revision, AS_IN_SCRIPTS):
+    if not is_before(revision, AS_MEANT):
         return load_samples
     from simdfl.formats.earlier_data.loading import load_stored_samples  # it imports pandas
 

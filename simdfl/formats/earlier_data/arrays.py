@@ -1,20 +1,32 @@
-"""Arrays, in files or from a user's code, as they were read while the label -100 was a class like any other."""
+"""Arrays, in files or from a user's code, as they were read before ``AS_MEANT``.
+
+The columns of tables were paired by position. Before ``AS_IN_SCRIPTS``, -100 was a label like any other.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Any
 
+import numpy as np
+
 from simdfl.data.dataset import Dataset
 from simdfl.data.files.array_names import pair_arrays
 from simdfl.data.labels import read_labels
 from simdfl.data.loaders.array_files import load_arrays, read_pairs
 from simdfl.data.loaders.leaf import in_shape, load_leaf, read_users
-from simdfl.data.loaders.own_arrays import check_four_arrays, from_pairs, is_pair, is_pairs, join_pairs
+from simdfl.data.loaders.own_arrays import (
+    check_four_arrays,
+    from_pairs,
+    from_parts,
+    is_pair,
+    is_pairs,
+    join_pairs,
+)
 from simdfl.data.named_splits import divide_files, tests_by_site
 from simdfl.data.splitting import WHERE, hold_out, split, user_numbers
 from simdfl.formats.earlier_data.stored import Params, StoredRun, arguments_of, files_of
-from simdfl.formats.revisions import NAMED_SPLITS
+from simdfl.formats.revisions import AS_IN_SCRIPTS, NAMED_SPLITS
 from simdfl.inputs.named_files import data_folder
 
 NamedPairs = Sequence[tuple[str, Any]]
@@ -61,9 +73,15 @@ def _of_pairs(
     run: StoredRun, name: str, trained: NamedPairs, tested: NamedPairs, fraction: float | None, has_users: bool
 ) -> Dataset:
     owners, pairs = zip(*trained, *tested)
-    x, y, part = join_pairs({f" of part {number}": pair for number, pair in enumerate(pairs)}, WHERE)
-    labels = read_labels(y, f"{WHERE}: y", run.classes, keeps_numbers=True)
+    parts = [(f" of part {number}", tuple(map(np.asarray, pair))) for number, pair in enumerate(pairs)]
     names = owners[: len(trained)] if has_users else ()
+    if not run.is_before(AS_IN_SCRIPTS):
+        sides = dict(parts[: len(trained)]), dict(parts[len(trained) :])
+        return from_parts(
+            name, *sides, run.rng, run.classes, fraction, names, owners[len(trained) :] if names else ()
+        )
+    x, y, part = join_pairs(dict(parts), WHERE)
+    labels = read_labels(y, f"{WHERE}: y", run.classes, keeps_numbers=True)
     users = user_numbers(owners, names)[part] if has_users else None
     is_test = part >= len(trained) if tested else hold_out(run.rng, labels, users, fraction)
     return split(name, x, labels, is_test, users, None if tested else ~is_test, names)

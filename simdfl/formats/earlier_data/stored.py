@@ -8,8 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.data.named_splits import Tested, divide
-from simdfl.data.sites import by_site
+from simdfl.data.named_splits import Tested, divide, files_by_site
 from simdfl.errors import UserError
 from simdfl.formats.revisions import NAMED_SPLITS, is_before
 from simdfl.inputs.named_files import NamedFile, data_folder, named_file
@@ -78,4 +77,4 @@ def in_utf8(raw: bytes, name: str) -> bytes:
 
 def files_of(arguments: Params, key: str, find: Callable[..., NamedFile] = named_file) -> dict[str, NamedFile]:
     """Return by site the files or folders that an argument names."""
-    return {site: find(name, f"{KEYS}.{key}", data_folder()) for site, name in by_site(arguments[key]).items()}
+    return files_by_site(arguments[key], key, data_folder(), find)

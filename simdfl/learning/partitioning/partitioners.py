@@ -152,7 +152,7 @@ def by_column(
 
 
 def index_lists(dataset: Dataset, n_peers: int, *, lists: Any = None, file: str | None = None) -> Partition:
-    """Take the samples of each peer from `lists`, or from a JSON `file` of them; a table's rows count from 0."""
+    """Take the samples of each peer from `lists`, or a JSON `file` of them, as rows of the source from 0."""
     if (lists is None) == (file is None):
         raise UserError(f"{WHERE}.params: needs exactly one of lists and file")
     where = f"{WHERE}.params.lists"
@@ -163,13 +163,18 @@ def index_lists(dataset: Dataset, n_peers: int, *, lists: Any = None, file: str 
                 f"{where}: is a LEAF file, with samples and not their indices; give it as learning.dataset: "
                 f"{where}, with peers.count: {len(lists['user_data'])} and no partition"
             )
-    if dataset.trained_rows is None:
-        return _checked(lists, n_peers, dataset.n_train, where)
-    places = np.where(dataset.trained_rows, np.cumsum(dataset.trained_rows) - 1, -1)
+    places = np.full(dataset.n_train if dataset.trained_rows is None else len(dataset.trained_rows), -1)
+    places[dataset.source_rows] = np.arange(dataset.n_train)
     named = [places[rows] for rows in _checked(lists, n_peers, len(places), where)]
+    for peer, records in enumerate(named):
+        if (records < 0).all():
+            raise UserError(
+                f"{where}: all rows of peer {peer} are held out for testing, were not drawn, or have no label; "
+                "list more rows"
+            )
     if lost := sum(np.count_nonzero(records < 0) for records in named):
         notify(
-            f"{WHERE}: {lost} of the listed rows are held out for testing, or have no label.",
+            f"{WHERE}: {lost} of the listed rows are held out for testing, were not drawn, or have no label.",
             "listed_rows_lost",
             WHERE,
         )

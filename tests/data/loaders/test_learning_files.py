@@ -63,8 +63,8 @@ def test_a_part_is_drawn_by_the_seed(tmp_path):
     assert (len(part.y_train), len(part.y_test)) == (9, 5)
     assert part.merkle_root() == again.merkle_root()
     assert other.merkle_root() != part.merkle_root()
-    known = {record.tobytes() for record in whole.x_train}
-    assert all(record.tobytes() in known for record in part.x_train)
+    np.testing.assert_array_equal(part.x_train, whole.x_train[part.source_rows])
+    assert len(part.trained_rows) == 30
 
 
 def test_a_root_does_not_depend_on_the_folder(tmp_path):

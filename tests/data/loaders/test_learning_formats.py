@@ -155,8 +155,8 @@ def test_a_cut_within_the_last_cell_is_told():
 
 
 def test_a_file_is_parsed_again_only_if_it_has_changed(monkeypatch):
-    calls, read = [], frames.read_source
-    monkeypatch.setattr(frames, "read_source", lambda *given: calls.append(1) or read(*given))
+    calls, read = [], frames.parse_source
+    monkeypatch.setattr(frames, "parse_source", lambda *given: calls.append(1) or read(*given))
     saved("t.csv", CSV + "total,1,\n")
     assert "footer" in load("t.csv")[1] == load("t.csv")[1]
     assert len(calls) == 1

@@ -80,6 +80,32 @@ def test_headers(text, columns, rows):
 
 
 @pytest.mark.parametrize(
+    ("text", "last"),
+    [
+        ("57 -13,38 18\n27 -0,32 26\n", ["27", "-0,32", "26"]),
+        ("region\nNew York\nLos Angeles\n", ["Los Angeles"]),
+        pytest.param(f"x,y\n{'a' * 90_000}!,1\nb\\\\,2\n", ["b\\\\", "2"], id="long word"),
+        ("1,5\n2,5\n", ["2", "5"]),
+        ("New York 0\tNew York 1\nNew York 0\tNew York 2\n", ["New York 0", "New York 2"]),
+        ("x\ty\n[1, 3, 4]\ta|b\n[5, 9, 2]\tb\n[5, 2, 5]\ta\n", ["[5, 2, 5]", "a"]),
+        ("x;y\n" + '1,5;"a\nb, c"\n' * 3, ["1,5", "a\nb, c"]),
+        ('x,y\n1, "he said, ""so"""\n', ["1", 'he said, "so"']),
+        ("sep=§\nx§y\n1§a,b\n", ["1", "a,b"]),
+    ],
+)
+def test_marks_within_cells_do_not_separate_them(text, last):
+    assert [cells[-1] for cells in read_table(text.encode(), "x.csv").cells] == last
+
+
+@pytest.mark.parametrize(
+    "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"]
+)
+@pytest.mark.parametrize("cell", ["Zürich", "... ° ...", "± ---", "“a”", "µs naïve Ærø"])
+def test_short_texts_keep_their_letters_in_every_encoding(cell, encoding):
+    assert read_table(f"x,y\n1,{cell}\n".encode(encoding), "x.csv").texts(1) == [cell]
+
+
+@pytest.mark.parametrize(
     ("text", "value"),
     [
         ("a\tb\n1,234\t0,5\n", 1.234),

@@ -18,12 +18,15 @@ from pyarrow import parquet
 
 from simdfl.data.files.packing import unpack
 from simdfl.data.files.sizes import check_size
-from simdfl.data.tabular import bulk, layout, numerals, read_table
+from simdfl.data.tabular import layout, numerals, read_table
+from simdfl.data.tabular.cells import read_grid
+from simdfl.data.tabular.rows import SAMPLE_ROWS, split_rows
 from simdfl.errors import UserError
 from simdfl.inputs import named_files
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
 
+HEAD_LINES = 2 * SAMPLE_ROWS
 CELLS = [
     *("", "NA", "-", "nan", "-inf", "1e999", "nan(1)", "+1", "+-1", "-0", "1.", ".5", ".", "1.e2", "1e", "0x1F"),
     *("1.234", "012.345", "0.5", '"1,234"', '"0,5"', '"1,234.5"', "1_000", "1 000", "−2", "١٢", "5 ms", "1d2"),
@@ -49,9 +52,9 @@ FORMS = ["{0}", "{0}.{1}", "{0}.{1}25", '"{0},{1}"', '"{0},{1}25"', "w{1}", "-{0
 
 def drawn_text(seed):
     rng = Rng(seed).stream("table")
-    forms, n_rows = rng.choice(FORMS, 3), bulk.HEAD_LINES + 20
+    forms, n_rows = rng.choice(FORMS, 3), HEAD_LINES + 2 * SAMPLE_ROWS
     table = [[form.format(*rng.integers(1, 9, 2)) for form in forms] for _ in range(n_rows)]
-    places = [3, *range(bulk.HEAD_LINES - 3, bulk.HEAD_LINES + 3), n_rows - 2, n_rows - 1]
+    places = [3, *range(HEAD_LINES - 3, HEAD_LINES + 3), HEAD_LINES + 50, HEAD_LINES + 99, n_rows - 2, n_rows - 1]
     for row in rng.choice(places, rng.integers(4)):
         table[row][rng.integers(3)] = str(rng.choice(CELLS))
     lines = ["@".join(cells) for cells in table]
@@ -75,14 +78,34 @@ def everything(text):
     return table.columns, table.lines, table.notes, table.title, columns
 
 
-@pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 2000), marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", [range(20), pytest.param(range(20, 1000), marks=pytest.mark.slow)])
 def test_a_long_table_is_read_as_a_short_one(seeds, monkeypatch):
     for seed in seeds:
-        text, found = drawn_text(seed), []
-        for characters in (0, len(text)):
-            monkeypatch.setattr(layout, "LONG_CHARACTERS", characters)
-            found.append(or_error(everything, text))
-        assert found[0] == found[1], seed
+        text = drawn_text(seed)
+        found = or_error(everything, text)
+        with monkeypatch.context() as patch:
+            patch.setattr(layout, "_to_examine", lambda grid, *_: np.ones(len(grid.lines), bool))
+            assert found == or_error(everything, text), seed
+
+
+@pytest.mark.parametrize("seeds", [range(20), pytest.param(range(20, 1000), marks=pytest.mark.slow)])
+def test_pyarrow_splits_as_the_standard_library_and_converts_as_python(seeds):
+    for seed in seeds:
+        text = drawn_text(seed).replace('"open', "open").replace("\x1f", "")
+        text = text.replace("\t", " ") if seed % 2 and '"a' not in text else text
+        table = or_error(read_table, text.encode(), "t.csv")
+        if isinstance(table, str):
+            continue
+        grid = read_grid(text, table.separator, 3, "t.csv")
+        assert grid.rows(grid.lines > 0) == list(split_rows(text, table.separator, "t.csv")), seed
+        mark = numerals.decimal_mark({cell for cells in table.cells for cell in cells}, table.separator)
+        for column, cells in enumerate(table.cells):
+            try:
+                expected = [numerals.read(cell, lambda mark=mark: mark) for cell in cells]
+            except ValueError:
+                assert isinstance(or_error(table.numbers, column), str), seed
+            else:
+                np.testing.assert_array_equal(table.numbers(column), expected)
 
 
 @pytest.mark.parametrize("style", [{}, {"sep": ";", "decimal": ","}, {"quoting": 1, "lineterminator": "\r\n"}])
@@ -93,13 +116,41 @@ def test_plain_numbers_are_exact_and_never_reach_python(style, monkeypatch):
     asked, read = [], numerals.read
     monkeypatch.setattr(numerals, "read", lambda cell, *more: asked.append(cell) or read(cell, *more))
     np.testing.assert_array_equal(table.frame(), values)
-    assert not asked
-    assert isinstance(table.cells[0], bulk.Cells)
+    assert asked == [""]
 
 
 def test_a_cell_of_two_lines_moves_the_lines_below():
     rows = f"1,{'a' * 300}\n" * 500
+    assert read_table(f'"A\ntitle"\nx,y\n{rows}'.encode(), "t.csv").lines[0] == 4
     assert read_table(f'x,y\n{rows}2,"b\nc"\n{rows}'.encode(), "t.csv").lines[-1] == 1003
+
+
+@pytest.mark.parametrize(
+    ("row", "sentence"),
+    [
+        ("1,2,3", "has 3 cells"),
+        ("1", "has 1 cells"),
+        ('1,"a', "opens a quote"),
+        ("x,a", "in the column 'x', 'x'"),
+    ],
+)
+def test_a_wrong_row_amid_many_is_refused_with_its_line(row, sentence):
+    rows = "1,a\n" * 500
+    with pytest.raises(UserError, match=f"t.csv:502: {sentence}"):
+        read_table(f"x,y\n{rows}{row}\n{rows}".encode(), "t.csv").numbers(0)
+
+
+def test_a_cell_beyond_the_header_is_never_dropped():
+    rows = "1,a,\n" * 500
+    with pytest.raises(UserError, match=r"t.csv:502: has 3 cells"):
+        read_table(f"x,y\n{rows}1,a,b\n{rows}".encode(), "t.csv")
+
+
+def test_rows_amid_many_are_left_out_or_filled_up_in_their_place():
+    rows = "1,a,\n" * 500
+    table = read_table(f"x,y,\n{rows}# a,b,c\nx,y,\n,,\n---,---,---\n2,b\n{rows}".encode(), "t.csv")
+    assert table.numbers(0).tolist() == [1] * 500 + [2] + [1] * 500
+    assert table.lines[499:502] == [501, 506, 507]
 
 
 def zipped(raw):

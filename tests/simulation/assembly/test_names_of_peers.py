@@ -112,7 +112,7 @@ def test_a_number_that_is_the_name_of_another_peer_gets_a_notice(first, is_told)
 
 def test_index_lists_by_name_go_in_natural_order(tmp_path):
     (tmp_path / "lists.json").write_text('{"c1": [0], "c10": [1, 2, 3, 4], "c2": [5, 6], "c3": [7, 8, 9]}')
-    made = world({"learning.partition": tmp_path / "lists.json"})
+    made = world({"learning.dataset": "synthetic", "learning.partition": tmp_path / "lists.json"})
     assert list(map(len, made.training.partition)) == [1, 2, 3, 4]
     assert any("'c10'" in notice for notice in made.notices)
 

@@ -121,7 +121,7 @@ def test_plain_numbers_are_exact_and_never_reach_python(style, monkeypatch):
 
 def test_a_cell_of_two_lines_moves_the_lines_below():
     rows = f"1,{'a' * 300}\n" * 500
-    assert read_table(f'"A\ntitle"\nx,y\n{rows}'.encode(), "t.csv").lines[0] == 4
+    assert read_table(f'"A\ntitle"\nx,y\n{rows}'.encode(), "t.csv").lines[-1] == 503
     assert read_table(f'x,y\n{rows}2,"b\nc"\n{rows}'.encode(), "t.csv").lines[-1] == 1003
 
 

@@ -22,6 +22,8 @@ BLOCK_BYTES = 1 << 24
 """pyarrow parses this much at a time, and no row can be longer."""
 UNIT_SEPARATOR = "\x1f"
 """It stands in for a separator that pyarrow does not take."""
+BLANKS = ' \t\v\f\x1c\x1d\x1e\x1f"'
+"""Without these, no cell in ASCII needs stripping. Quotes can hold a line end."""
 WORD = re.compile(r'[^\S\n]*("[^"\n]*"(?!\S)|\S+)[^\S\n]*')
 PLAIN = r"^[-+]?([0-9]+[.,]?[0-9]*|[.,][0-9]+)([eE][-+]?[0-9]+)?$"
 """A number without a unit and without grouped digits."""
@@ -182,7 +184,7 @@ def read_grid(text: str, separator: str, width: int, name: str) -> Grid:
     lines = np.cumsum(heights) - heights
     if heights[-1] > 1:  # the last row has swallowed the empty line that was added
         raise UserError(f"{name}:{lines[-1]}: opens a quote that is never closed; close it, or remove it")
-    has_blanks = not text.isascii() or any(blank in text for blank in ' \t\v\f"')  # quotes can hold line ends
+    has_blanks = not text.isascii() or any(blank in text for blank in BLANKS)
     return Grid(
         [Cells(pc.utf8_trim_whitespace(column) if has_blanks else column) for column in table.columns],
         lines[regular],

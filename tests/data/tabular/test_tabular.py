@@ -85,6 +85,7 @@ def test_headers(text, columns, rows):
         ("57 -13,38 18\n27 -0,32 26\n", ["27", "-0,32", "26"]),
         ("region\nNew York\nLos Angeles\n", ["Los Angeles"]),
         pytest.param(f"x,y\n{'a' * 90_000}!,1\nb\\\\,2\n", ["b\\\\", "2"], id="long word"),
+        ("x,y\n1,\x1f7\n", ["1", "7"]),
         ("1,5\n2,5\n", ["2", "5"]),
         ("New York 0\tNew York 1\nNew York 0\tNew York 2\n", ["New York 0", "New York 2"]),
         ("x\ty\n[1, 3, 4]\ta|b\n[5, 9, 2]\tb\n[5, 2, 5]\ta\n", ["[5, 2, 5]", "a"]),

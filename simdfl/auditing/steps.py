@@ -44,6 +44,7 @@ from simdfl.auditing.published import Published
 from simdfl.auditing.reading import as_vector, open_file
 from simdfl.auditing.replaying import Replaying, with_earlier_updates
 from simdfl.data.dataset import IGNORED
+from simdfl.learning.engine.evaluation import in_pieces
 
 ROUNDING = 1e-4
 """Tolerance for CenteredClip's distance from its fixed point, relative to the norms of its inputs."""
@@ -226,9 +227,9 @@ class Steps:
             return None
         right = engine.evaluate(self._final).accuracy
         honest = None if without_lies is None else engine.evaluate(without_lies).accuracy
-        data = engine.dataset
-        answers = engine.model.targets(jnp.asarray(data.x_test), jnp.asarray(data.y_test))
-        return Quality(int(jnp.sum(answers != IGNORED)), right, honest)
+        pieces = in_pieces(engine.dataset.x_test, engine.dataset.y_test)
+        answers = (engine.model.targets(jnp.asarray(x[:]), jnp.asarray(y)) for x, y in pieces)
+        return Quality(sum(int(np.count_nonzero(some != IGNORED)) for some in answers), right, honest)
 
     def _check_state(self, step: int) -> bool:
         """Return whether the weights at the beginning of a step are those that a majority named, if one did."""

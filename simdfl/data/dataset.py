@@ -11,11 +11,12 @@ from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 
 from contracts_model.merkle import merkle_root
+from simdfl.data.sparse_rows import SparseRows
 from simdfl.errors import UserError
 from simdfl.rng import is_portable
 from simdfl.support import host_math
@@ -49,6 +50,7 @@ class Dataset:
     name : str
         What it is called.
     x_train : (n_train, *shape) float32
+        Of texts and sparse matrices, this and `x_test` are :class:`~simdfl.data.sparse_rows.SparseRows`.
     y_train : (n_train,) int32
         Labels 0 … n_classes - 1. Of a label for each position, some may be ``IGNORED``.
     x_test : (n_test, *shape) float32
@@ -148,26 +150,24 @@ class Dataset:
 
         A leaf is the sample's split (``train`` or ``test``), its label in 4 bytes little-endian and its
         canonical float32 bytes. Real-valued targets stand as ``/real`` and their canonical float32 bytes, and so
-        do the labels of a sample that has several.
+        do the labels of a sample that has several. A sparse sample has ``/sparse`` after its split, and only the
+        entries that are not zero.
         """
         return self._merkle_root
 
     @cached_property
     def _merkle_root(self) -> bytes:
-        train = _leaves(b"train", self.x_train, self.y_train)
-        return merkle_root(train + _leaves(b"test", self.x_test, self.y_test))
+        train = leaves_of(b"train", self.x_train, self.y_train)
+        return merkle_root(train + leaves_of(b"test", self.x_test, self.y_test))
 
 
-def _leaves(split: bytes, x: np.ndarray, y: np.ndarray) -> list[bytes]:
-    """Return :func:`record_leaf` of all samples, which are encoded together."""
+def leaves_of(split: bytes, x: np.ndarray, y: np.ndarray) -> list[bytes]:
+    """Return the Merkle leaves of samples, as :meth:`Dataset.merkle_root` describes them."""
+    if isinstance(x, SparseRows):
+        return [_leaf(split + b"/sparse", *sample) for sample in zip(x.records(), y.tolist(), strict=True)]
     content, size = canonical_float32(x), 4 * x[0].size if len(x) else 1
     records = (content[at : at + size] for at in range(0, len(content), size))
     return [_leaf(split, record, label) for record, label in zip(records, y.tolist(), strict=True)]
-
-
-def record_leaf(split: bytes, record: np.ndarray, label: Any) -> bytes:
-    """Return the Merkle leaf of one sample: its split, its label in 4 bytes, its canonical float32 bytes."""
-    return _leaf(split, canonical_float32(record), np.asarray(label).tolist())
 
 
 def _leaf(split: bytes, record: bytes, label: int | float | list[float]) -> bytes:

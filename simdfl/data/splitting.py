@@ -67,7 +67,7 @@ def split(
     user_names: Sequence[str] = (),
 ) -> Dataset:
     """Return the data set of samples x : (n, *shape); `users` (n,) says whose they are, as in `user_names`."""
-    is_train, x = ~is_test, x.astype(np.float32, copy=False)
+    is_train, x = ~is_test, x if x.dtype == np.float32 else x.astype(np.float32)
     test_users = None if users is None else _test_users(users[is_train], users[is_test])
     present, users = ((), None) if users is None else np.unique(users[is_train], return_inverse=True)
     return Dataset(

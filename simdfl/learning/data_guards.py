@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from simdfl.data.dataset import Dataset
+from simdfl.data.sparse_rows import SparseRows
 from simdfl.notices import CONSTANT_INPUTS, TEST_IN_TRAINING, Notice, as_notice
 from simdfl.rng import Rng
 
@@ -36,7 +37,8 @@ def data_notices(data: Dataset, said: Sequence[str] = ()) -> Iterator[Notice]:
     The second is left out if the data's reader has `said` so already.
     """
     rng = Rng(0).stream("data-probes")
-    trained, tested = _probes(data.x_train, rng), _probes(data.x_test, rng)
+    x_train, x_test = _sketched(data.x_train), _sketched(data.x_test)
+    trained, tested = _probes(x_train, rng), _probes(x_test, rng)
     for split, probes in (("training", trained), ("test", tested)):
         if _is_nearly_constant(probes):
             yield Notice(
@@ -48,7 +50,7 @@ def data_notices(data: Dataset, said: Sequence[str] = ()) -> Iterator[Notice]:
             return
     if len(tested) < 2 or any(as_notice(one).code == "tested_on_training" for one in said):
         return
-    share, chance = _repeated_share_and_chance(_as_rows(data.x_train), trained, tested)
+    share, chance = _repeated_share_and_chance(_as_rows(x_train), trained, tested)
     if _is_far_above(share, chance, len(tested), len(trained)):
         yield Notice(
             f"{KEY}: {100 * share:.0f} % of the test samples also occur in training, where chance explains "
@@ -56,6 +58,14 @@ def data_notices(data: Dataset, said: Sequence[str] = ()) -> Iterator[Notice]:
             TEST_IN_TRAINING,
             KEY,
         )
+
+
+def _sketched(x: np.ndarray) -> np.ndarray:
+    """Return sparse samples as a few random projections, which are equal where the samples are."""
+    if not isinstance(x, SparseRows):
+        return x
+    directions = Rng(0).stream("data-sketch").standard_normal((x.shape[1], SIEVE_COLUMNS), np.float32)
+    return np.asarray(x.matrix @ directions)
 
 
 def _as_rows(x: np.ndarray) -> np.ndarray:

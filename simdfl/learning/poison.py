@@ -17,6 +17,7 @@ import numpy as np
 
 from simdfl.data.dataset import Dataset
 from simdfl.data.loaders.texts import Text
+from simdfl.data.sparse_rows import SparseRows
 from simdfl.errors import UserError
 from simdfl.rng import Rng
 
@@ -82,7 +83,7 @@ class Relabel(Poison):
         """Return the test samples whose label the map changes."""
         wanted = self._mapped(data.y_test, data)
         concerned = wanted != data.y_test
-        return data.x_test[concerned], wanted[concerned]
+        return data.x_test.compress(concerned, axis=0), wanted[concerned]
 
     def _mapped(self, y: np.ndarray, data: Dataset) -> np.ndarray:
         require_labels("label map", data)
@@ -163,7 +164,11 @@ class Stamp(Poison):
         require_labels("trigger", data)
         others = data.y_test != self.target
         whole = Stamp(self.target, self.side, self.value, share=1.0)
-        return whole.apply(data.x_test[others], data.y_test[others], data, b"")
+        x, y = data.x_test.compress(others, axis=0), data.y_test[others]
+        if isinstance(x, SparseRows):
+            stamped = x.mapped(lambda some: whole.apply(some, y[: len(some)], data, b"")[0])
+            return stamped, np.full_like(y, self.target)
+        return whole.apply(x, y, data, b"")
 
     def _cells(self, shape: tuple[int, ...], channels_first: bool) -> np.ndarray:
         """Return the positions of the trigger in a flattened sample."""
@@ -259,7 +264,7 @@ class EdgeCase(Poison):
     def goal(self, data: Dataset) -> Records | None:
         """Return the rare test samples of the source, wanted as `target`."""
         rare = rarest(data.x_test, data.y_test, self._source(data), self.tail)
-        return data.x_test[rare], np.full(len(rare), self.target, dtype=np.int32)
+        return data.x_test.take(rare, axis=0), np.full(len(rare), self.target, dtype=np.int32)
 
     def _source(self, data: Dataset) -> int:
         require_class("edge case: source", self.source, data)
@@ -273,8 +278,12 @@ def rarest(x: np.ndarray, y: np.ndarray, label: int, tail: float) -> np.ndarray:
     [2]
     """
     members = np.flatnonzero(y == label)
-    flat = x[members].reshape(len(members), -1).astype(np.float64)
-    distances = np.linalg.norm(flat - flat.mean(axis=0), axis=1)
+    if isinstance(x, SparseRows):
+        rows = x.matrix[members].astype(np.float64)
+        distances = rows.power(2).sum(axis=1) - 2 * (rows @ rows.mean(axis=0))  # squared, less a constant
+    else:
+        flat = x[members].reshape(len(members), -1).astype(np.float64)
+        distances = np.linalg.norm(flat - flat.mean(axis=0), axis=1)
     return members[np.argsort(-distances, kind="stable")[: touched(tail, len(members))]]
 
 

@@ -6,6 +6,8 @@
   rows
 * ``features``, ``spellings``, ``row_numbers``, ``dirty_cells``: encoding columns; variant spellings; index
   columns; words among numbers
+* ``bag_of_words``, ``text_columns``: hashing sentences, and finding them in a table; ``foresight`` tells a
+  scenario that its samples will be sparse
 * ``image_folders``, ``array_files``: the data sets ``image_folder`` and ``arrays``
 * ``pixels``, ``image_arrays``: decoding image files; the order of axes and the scale of images in arrays
 * ``own_arrays``, ``containers``: data given in Python

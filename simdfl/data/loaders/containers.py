@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.data.libraries.loaded_samples import Samples
+from simdfl.data.loaders.bag_of_words import are_texts
 from simdfl.data.loaders.own_arrays import PARTS, is_pairs
 from simdfl.data.loaders.pixels import is_image
 from simdfl.data.loaders.tables import is_tables
@@ -52,6 +53,10 @@ def in_usual_form(data: Any) -> Any:
 
         labels = [np.asarray(label).tolist() for _, label in items]
         return pd.DataFrame({"image": pd.Series([image for image, _ in items], dtype=object), "label": labels})
+    if all(isinstance(item, tuple) and len(item) == 2 and _is_single(item[1]) for item in items):
+        texts, labels = map(list, zip(*items))
+        if are_texts(texts):
+            return texts, labels
     if are_samples:
         return _stacked(items)
     if all(map(_is_sample, items)):

@@ -53,6 +53,7 @@ def make_features(
     is_portable: bool = False,
     counters: Collection[str] = (),
     size: Size = None,
+    may_be_empty: bool = False,
 ) -> tuple[np.ndarray, tuple[str, ...]]:
     """Return the samples (n, d) float32, or (n, *shape) of one column of images or arrays, and their columns.
 
@@ -71,6 +72,8 @@ def make_features(
         Columns that number the rows.
     size : int or list of int, optional
         To which images are resized.
+    may_be_empty : bool
+        Whether the table has texts to learn from, so that none of these columns need be left.
 
     Raises
     ------
@@ -120,6 +123,8 @@ def make_features(
             "values_imputed",
             WHERE,
         )
+    if not blocks and may_be_empty:
+        return np.empty((len(frame), 0), np.float32), ()
     if not blocks:
         reasons = " or ".join(left_out) or "hold the label"
         raise UserError(f"{WHERE}: no column is left to learn from, as all {reasons}; add columns of numbers")
@@ -254,9 +259,14 @@ def _useless(name: str, trained: np.ndarray, is_chosen: bool) -> str:
     if is_chosen or not (is_text or name.lower() in ROW_NUMBERS):
         return ""
     different = len(np.unique(known))
-    if is_text and different > min(MOST_CATEGORIES, max(FEW_CATEGORIES, len(trained) / 2)):
+    if is_text and are_too_many(different, len(trained)):
         return "have too many different texts"
     return "number the rows" if name.lower() in ROW_NUMBERS and different == len(trained) else ""
+
+
+def are_too_many(different: int, rows: int) -> bool:
+    """Return whether a column has too many different texts for them to be categories."""
+    return different > min(MOST_CATEGORIES, max(FEW_CATEGORIES, rows / 2))
 
 
 def _known(numbers: np.ndarray) -> np.ndarray:

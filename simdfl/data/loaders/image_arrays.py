@@ -9,6 +9,7 @@ from typing import Literal
 import numpy as np
 
 from simdfl.data.dataset import Dataset
+from simdfl.data.sparse_rows import SparseRows
 from simdfl.data.splitting import WHERE
 from simdfl.errors import UserError
 from simdfl.notices import notify
@@ -145,6 +146,8 @@ def _refuse_second_scaling(data: Dataset) -> None:
 def _divisor(data: Dataset, keeps_bytes: bool) -> float:
     """Return 255 for images that evidently hold bytes. Others that may be bytes get a notice."""
     x, shape = data.x_train, data.input_shape
+    if isinstance(x, SparseRows):
+        return 1
     largest = float(x.max())
     is_image = len(shape) == 3 or (len(shape) == 2 and min(shape) > MOST_CHANNELS)
     may_be_flat_image = largest == BYTE_MAX and math.prod(shape) >= 8 * 8

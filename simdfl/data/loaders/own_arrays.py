@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 
 from simdfl.data.dataset import IGNORED, Dataset
 from simdfl.data.labels import are_ignored, listed, read_labels
+from simdfl.data.loaders.bag_of_words import are_texts, hashed
 from simdfl.data.named_splits import divide, tests_by_site
+from simdfl.data.sparse_rows import SparseRows, concatenated, is_sparse
 from simdfl.data.splitting import (
     WHERE,
     check_test_labels,
@@ -32,8 +34,8 @@ Parts = Mapping[str, Sequence[Any]]
 def from_arrays(arrays: Any, where: str = "data", classes: bool = True) -> Dataset:
     """Return a data set of plain arrays ``(x_train, y_train, x_test, y_test)``; they are copied.
 
-    Samples are rows or images (n, height, width, channels) of finite numbers. For the labels and `classes` see
-    :func:`~simdfl.data.labels.read_labels`.
+    Samples are rows or images (n, height, width, channels) of finite numbers, a sparse matrix, or texts. For the
+    labels and `classes` see :func:`~simdfl.data.labels.read_labels`.
 
     >>> from_arrays(([[0.5, 1], [2, 3]], [0, 1], [[1, 1]], [1])).n_classes
     2
@@ -64,6 +66,8 @@ def is_pair(data: Any) -> bool:
     """Return whether data are one pair (x, y)."""
     if not isinstance(data, (tuple, list)) or len(data) != 2:
         return False
+    if are_texts(data[0]):
+        return True
     if hasattr(data[0], "ndim"):
         return bool(data[0].ndim > 1 or getattr(data[1], "ndim", 0))
     return isinstance(data[0], list) and all(isinstance(record, (list, np.ndarray)) for record in data[0])
@@ -134,7 +138,7 @@ def from_parts(
     has_label = _has_label(y, part, [*parts, *tests], where) if classes else np.ones(len(y), bool)
     trained_rows = has_label[part < len(parts)]
     if not has_label.all():
-        x, y, part = x[has_label], y[has_label], part[has_label]
+        x, y, part = x.compress(has_label, axis=0), y[has_label], part[has_label]
     labels = read_labels(y, f"{where}: y", classes, keeps_numbers=True)
     users = part if user_names else None
     if test_user_names:
@@ -163,7 +167,8 @@ def _has_label(y: np.ndarray, part: np.ndarray, suffixes: list[str], where: str)
 
 def join_pairs(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     """Return the samples of all parts, their targets, and the number of the part that each came from."""
-    read = {suffix: _read_pair(pair, suffix, where) for suffix, pair in parts.items()}
+    has_texts = any(are_texts(x) for x, _ in parts.values())
+    read = {suffix: _read_pair(pair, suffix, where, has_texts) for suffix, pair in parts.items()}
     first, *others = read
     for suffix in others:
         x, y = (
@@ -180,7 +185,7 @@ def join_pairs(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.nda
     xs, ys = zip(*read.values())
     if len({y.dtype.kind in "US" for y in ys if y.dtype.kind != "O"}) > 1:
         raise UserError(f"{where}: some labels are texts and others numbers; give all in one way")
-    return np.concatenate(xs), np.concatenate(ys), np.repeat(np.arange(len(xs)), [len(x) for x in xs])
+    return concatenated(xs), np.concatenate(ys), np.repeat(np.arange(len(xs)), [len(x) for x in xs])
 
 
 def _by_name(array: np.ndarray, given: Any, first: Any, where: str, what: str, first_what: str) -> np.ndarray:
@@ -209,9 +214,10 @@ def _column_names(table: Any) -> list[str]:
     return list(map(str, names))
 
 
-def _read_pair(pair: Sequence[Any], suffix: str, where: str) -> tuple[np.ndarray, np.ndarray]:
+def _read_pair(pair: Sequence[Any], suffix: str, where: str, has_texts: bool) -> tuple[np.ndarray, np.ndarray]:
+    x, y = pair
     try:
-        x, y = (np.asarray(array) for array in pair)
+        x, y = _as_samples(x, has_texts), y.toarray() if is_sparse(y) else np.asarray(y)
     except ValueError as error:
         raise UserError(f"{where}: samples and labels must be arrays; give every row the same length") from error
     if x.ndim < 2 or x.size == 0 or y.size == 0 or y.shape[:1] != (len(x),):
@@ -220,6 +226,12 @@ def _read_pair(pair: Sequence[Any], suffix: str, where: str) -> tuple[np.ndarray
             f"got shapes {x.shape} and {y.shape}"
         )
     must = f"{where}: x{suffix} must hold finite numbers"
+    y = y[:, 0] if y.shape[1:] == (1,) else y
+    if isinstance(x, SparseRows):
+        if not (is_finite := np.isfinite(x.matrix.data)).all():
+            record, column = (axis[is_finite.argmin()] for axis in x.matrix.tocoo().coords)
+            raise UserError(f"{must}; correct column {column} (counted from 0) of sample {record}")
+        return cast(np.ndarray, x), y
     try:
         with np.errstate(over="ignore"):
             numbers = x.astype(np.float32) if x.dtype.kind in "biufO" else None
@@ -234,4 +246,12 @@ def _read_pair(pair: Sequence[Any], suffix: str, where: str) -> tuple[np.ndarray
             f"{must}, got {x[tuple(place)]} in column {name!r} (counted from 0) of sample {record}; a DataFrame "
             "that is given whole, with params.label, may have missing values and constant columns"
         )
-    return numbers, y[:, 0] if y.shape[1:] == (1,) else y
+    return numbers, y
+
+
+def _as_samples(x: Any, has_texts: bool) -> Any:
+    """Return an array, or sparse rows of a sparse matrix or of texts, of which a small part may have one word."""
+    if is_sparse(x):
+        return SparseRows.of(x) if x.ndim == 2 and x.dtype.kind in "biuf" else np.empty(0)
+    is_list = isinstance(x, (list, tuple)) or getattr(x, "ndim", 0) == 1
+    return hashed(x) if has_texts and is_list and any(isinstance(text, str) for text in x) else np.asarray(x)

@@ -35,6 +35,7 @@ from simdfl.data.loaders.frames import Roles, Source
 from simdfl.data.loaders.pixels import Size
 from simdfl.data.loaders.row_numbers import row_counters
 from simdfl.data.loaders.spellings import spelt_alike
+from simdfl.data.loaders.text_columns import text_columns, with_words
 from simdfl.data.splitting import (
     WHERE,
     check_test_labels,
@@ -62,6 +63,7 @@ class Cleaning:
     checks_test_labels: bool = True
     refuses_dirty_cells: bool = True
     keeps_durations: bool = True
+    reads_sentences: bool = True
 
 
 def make_dataset(
@@ -88,6 +90,8 @@ def make_dataset(
         raise UserError(f"{WHERE}.params.features: lists the label {listed(roles.label)}; leave it out")
     features = roles.features_in(trained[0])
     frames = [_columns(source, [*roles.label, *features], roles.user, source in trained) for source in sources]
+    texts = text_columns(trained, roles) if cleaning.reads_sentences else []
+    features = [name for name in features if name not in texts]
     chosen, counters = {*roles.features, *roles.categorical}, []
     if cleaning.unifies_spellings:
         frames = spelt_alike(frames, [source.name for source in sources], [*roles.label, *features])
@@ -127,7 +131,11 @@ def make_dataset(
     columns = (
         without_masks_and_dates(frame[features], chosen) if cleaning.drops_masks_and_dates else frame[features]
     )
-    x, used = make_features(columns, ~is_test, scale, chosen, place, is_portable(rng), counters, size)
+    x, used = make_features(
+        columns, ~is_test, scale, chosen, place, is_portable(rng), counters, size, bool(texts)
+    )
+    if texts:
+        x, used = with_words(x, frame[texts]), (*used, *texts)
     target_scale = None
     if scale_target and classes:
         note_unused("scale_target", ", as the targets are classes")

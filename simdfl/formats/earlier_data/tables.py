@@ -130,6 +130,7 @@ def _of_tables(run: StoredRun, parts: Any, tests: Mapping[Any, Any], given: Para
         drops_masks_and_dates=not run.is_before(AS_IN_SCRIPTS),
         refuses_dirty_cells=False,
         keeps_durations=False,
+        reads_sentences=False,
     )
     return make_dataset(
         dict(zip(map(str, trained), sources)),

@@ -4,6 +4,7 @@
 * ``kernels``, ``lanes``, ``backend``: the compiled functions, their batching over devices, and the choice of CPU,
   GPU or TPU
 * ``memory``: the samples that fit into one call on an accelerator
+* ``device_rows``: sparse samples on a device
 * ``wide_lanes``: gradients of a large model with many lanes, in reused memory
 * ``native``: gradients whose passes torch computes
 * ``threads``: several peers side by side on a CPU's cores

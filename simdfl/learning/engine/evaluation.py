@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from simdfl.data.dataset import IGNORED, Dataset
+from simdfl.data.sparse_rows import SparseRows
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.calibration import CALIBRATION_SAMPLES as CALIBRATION_SAMPLES
 from simdfl.learning.engine.calibration import for_inference as for_inference
@@ -35,7 +36,11 @@ def _counted(model: Model, y: np.ndarray) -> int:
 
 
 def in_pieces(x: np.ndarray, y: np.ndarray, size: int = SCORED_TOGETHER) -> list[Records]:
-    """Split samples x : (n, *shape), y : (n,) into pieces that are evaluated in one call."""
+    """Split samples x : (n, *shape), y : (n,) into pieces that are evaluated in one call; sparse ones stay so."""
+    if isinstance(x, SparseRows):
+        size = min(size, x.dense_together)
+        pieces = np.split(np.arange(len(y)), range(size, len(y), size))
+        return [(x.take(rows, axis=0), y[rows]) for rows in pieces]
     return [(x[at : at + size], y[at : at + size]) for at in range(0, len(y), size)]
 
 
@@ -44,7 +49,7 @@ def mean_loss(model: Model, params: np.ndarray, dataset: Dataset, x: np.ndarray,
     model = for_inference(model, params, dataset)
     if model.is_portable:
         pieces = in_pieces(x, y, model.scored_together)
-        losses = [_counted(model, y) * float(kernels.portable_loss(model, params, x, y)) for x, y in pieces]
+        losses = [_counted(model, y) * float(kernels.portable_loss(model, params, x[:], y)) for x, y in pieces]
         return math.fsum(losses) / _counted(model, y)
     size = model.scored_together if model.base_hashes else len(y)  # pieces change the last bits of a reward
     return accuracy_and_loss(model, params, in_pieces(x, y, size))[1]

@@ -14,9 +14,11 @@ from typing import Any
 
 import jax
 import jax.numpy as jnp
+import numpy as np
 from jax import Array
 
 from simdfl.data.dataset import IGNORED
+from simdfl.data.sparse_rows import SparseRows
 from simdfl.learning import losses
 from simdfl.learning.augmentation import augmented
 from simdfl.learning.engine.backend import full_precision
@@ -37,11 +39,15 @@ def kernel(function: Callable[..., Any], static: tuple[int, ...] = (), **options
 
 
 def inference(function: Callable[..., Any]) -> Any:
-    """Return a :func:`kernel` that is not compiled for a native model, whose outputs come from outside JAX."""
+    """Return a :func:`kernel` that is not compiled for a native model, whose outputs come from outside JAX.
+
+    Sparse samples are dense only during the call.
+    """
     compiled = kernel(function)
 
     @wraps(function)
     def either(model: Model, *arrays: Any, **more: Any) -> Any:
+        arrays = tuple(np.asarray(one) if isinstance(one, SparseRows) else one for one in arrays)
         if not model.is_native:
             return compiled(model, *arrays, **more)
         with full_precision():

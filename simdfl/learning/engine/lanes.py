@@ -24,6 +24,7 @@ from jax import Array
 from simdfl.data.dataset import Dataset
 from simdfl.learning.engine import kernels, native
 from simdfl.learning.engine.backend import optional_environment, xla_flags
+from simdfl.learning.engine.device_rows import for_device
 from simdfl.learning.engine.fused_rounds import make_rounds
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.engine.local_epochs import WIDEST, make_passes
@@ -107,7 +108,7 @@ class Lanes:
         self._local_steps = local_steps
         self._fused = fused
         self._widest = widest
-        self._data = Vector(dataset.x_train)
+        self._data = Vector(for_device(dataset.x_train))
         self._models: dict[int, Model] = {}
         self._wide = WideLanes()
 

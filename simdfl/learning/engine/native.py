@@ -46,7 +46,7 @@ def in_one_lane(
 
 def rows(data: Array, indices: np.ndarray) -> np.ndarray:
     """Return samples on the host. On a CPU, NumPy reads the device's array without copying all of it."""
-    is_on_cpu = all(device.platform == "cpu" for device in data.devices())
+    is_on_cpu = isinstance(data, Array) and all(device.platform == "cpu" for device in data.devices())
     return np.asarray(data)[indices] if is_on_cpu else np.asarray(data[indices])
 
 

@@ -10,6 +10,7 @@ from simdfl.data.dataset import Dataset
 from simdfl.errors import UserError
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.calibration import for_inference
+from simdfl.learning.engine.evaluation import in_pieces
 from simdfl.learning.model import Model
 from simdfl.notices import Notice
 from simdfl.rng import Rng
@@ -25,7 +26,8 @@ def probability_notices(model: Model, params: np.ndarray, data: Dataset) -> Iter
 
     Small logits can all lie in that range by chance, but leave it when the weights change.
     """
-    model, x = for_inference(model, params, data), data.x_test[: model.scored_together]
+    model = for_inference(model, params, data)
+    x, _ = in_pieces(data.x_test, data.y_test, model.scored_together)[0]
     outputs = np.asarray(kernels.predict(model, params, x))
     if not np.isfinite(outputs).all() or _leave_range(outputs):
         return

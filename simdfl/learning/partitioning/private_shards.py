@@ -20,7 +20,7 @@ from functools import cached_property
 import numpy as np
 
 from contracts_model.merkle import merkle_paths, merkle_root, verify_path
-from simdfl.data.dataset import Dataset, record_leaf
+from simdfl.data.dataset import Dataset, leaves_of
 from simdfl.errors import UserError
 from simdfl.notices import notify
 from simdfl.units import HASH_BYTES
@@ -129,7 +129,7 @@ class Shards:
     @cached_property
     def _leaves(self) -> list[list[bytes]]:
         x, y = self._dataset.x_train, self._dataset.y_train
-        return [[record_leaf(b"train", x[i], y[i]) for i in shard] for shard in self.indices]
+        return [leaves_of(b"train", x.take(shard, axis=0), y[shard]) for shard in self.indices]
 
     @cached_property
     def roots(self) -> list[bytes]:
@@ -139,7 +139,11 @@ class Shards:
     def opening_bytes(self, records: int) -> int:
         """Return the maximum size of an opening of `records` samples."""
         longest_path = (max(map(len, self.indices)) - 1).bit_length()
-        return records * (len(self._leaves[0][0]) + HASH_BYTES * longest_path)
+        return records * (self._longest_leaf + HASH_BYTES * longest_path)
+
+    @cached_property
+    def _longest_leaf(self) -> int:
+        return max(len(leaf) for leaves in self._leaves for leaf in leaves)
 
     @cached_property
     def _paths(self) -> list[list[tuple[bytes, ...]]]:

@@ -1,4 +1,4 @@
-"""The model card of an export. Of a run's own words it holds only checked names, and JSON in a code block."""
+"""The model card of an export. Of a run's own words it holds only checked names, and literals in code blocks."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from simdfl import __version__
 from simdfl.auditing.exported import STATEMENT, Exported
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.report import as_record, as_text, reach_of
+from simdfl.data.loaders.bag_of_words import BUCKETS, HASHING, LENGTH
+from simdfl.data.sparse_rows import SparseRows
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.pretrained.hub import HUB_NAME
 from simdfl.results.export.trained import Trained
@@ -30,6 +32,19 @@ model = PeftModel.from_pretrained(base, "THIS_FOLDER")"""
 LOAD_TENSORS = """from safetensors.numpy import load_file
 
 tensors = load_file("THIS_FOLDER/model.safetensors")"""
+TEXT_INPUTS = """from sklearn.feature_extraction.text import HashingVectorizer
+
+vectoriser = HashingVectorizer(
+{parameters})
+classes = {classes}
+
+
+def inputs(texts):
+    return ({length} * vectoriser.transform(texts)).astype("float32")"""
+TEXT_OUTPUTS = """def outputs(texts):
+    return inputs(texts) @ tensors["layers.0.weight"] + tensors["layers.0.bias"]"""
+TEXT_CLASSES = """def predict(texts):
+    return [classes[number] for number in outputs(texts).argmax(axis=1)]"""
 
 
 def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> str:
@@ -46,6 +61,7 @@ def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> st
         SIMULATED,
         "## Use",
         _block("python", LOAD_ADAPTER.format(base=source) if is_adapter else LOAD_TENSORS),
+        *_from_texts(trained),
         *_target_scale(trained),
         "## Evaluation",
         _evaluation(trained),
@@ -87,6 +103,22 @@ def _metadata(export: Exported, base: str | None) -> dict[str, Any]:
 
 def _block(language: str, text: str) -> str:
     return f"```{language}\n{text.rstrip()}\n```"
+
+
+def _from_texts(trained: Trained) -> list[str]:
+    """Return the code that turns texts into the model's inputs, and for a linear model into its predictions."""
+    data = trained.data
+    if not (isinstance(data.x_train, SparseRows) and data.x_train.has_words):
+        return []
+    parameters = "".join(f"    {key}={value!a},\n" for key, value in HASHING.items())
+    classes = list(data.class_names or range(data.n_classes))
+    code = [TEXT_INPUTS.format(parameters=parameters, classes=ascii(classes), length=LENGTH)]
+    about = "This turns a list of texts into the model's inputs. Join several columns of texts with a blank."
+    if others := data.input_shape[0] - BUCKETS:
+        about += f" Put the {others} features of the table's other columns before them."
+    elif trained.model.name == "logistic":
+        code += [TEXT_OUTPUTS, TEXT_CLASSES] if data.has_classes else [TEXT_OUTPUTS]
+    return [about, _block("python", "\n\n\n".join(code))]
 
 
 def _target_scale(trained: Trained) -> list[str]:

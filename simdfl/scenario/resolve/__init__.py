@@ -7,7 +7,7 @@ checks across sections see what it has found, such as the number of peers. It pa
 * ``foreign_names``, ``recipes``: other libraries' names, and torch's classes and schedules, in simdfl's terms
 * ``samples``: private samples that stand among the settings
 * ``peer_count``: the number of peers, from a graph, a table of devices or the data
-* ``defaults``: values that follow from other keys
+* ``defaults``: values that follow from other keys; ``sparse_defaults``: those for texts and sparse matrices
 
 It may import its parent's modules, and what these may; of the packages beside it, only ``parsing``.
 """
@@ -22,6 +22,7 @@ from simdfl.scenario.resolve.foreign_names import written_out
 from simdfl.scenario.resolve.peer_count import count_peers
 from simdfl.scenario.resolve.recipes import check_optimiser_objects, write_out_recipe
 from simdfl.scenario.resolve.samples import seal_samples
+from simdfl.scenario.resolve.sparse_defaults import choose_sparse_defaults
 
 
 def resolved(tree: Tree, notices: list[Notice]) -> Tree:
@@ -42,6 +43,7 @@ def resolved(tree: Tree, notices: list[Notice]) -> Tree:
     name_readers(plain)
     count_peers(plain)
     notices += choose_arithmetic(plain.value)
+    choose_sparse_defaults(plain.value)
     choose_regression_rate(plain.value)
     drop_idle_lengthening(plain)
     return plain

@@ -11,6 +11,7 @@ import numpy as np
 from adversaries import make_adversary, make_fault
 from adversaries.data import DataAttack
 from simdfl.data.dataset import Dataset
+from simdfl.data.sparse_rows import concatenated
 from simdfl.errors import UserError
 from simdfl.learning.poison import ANY_LABEL, Poison, Records
 from simdfl.peers.behaviour import Behaviour, Byzantine, Coalition
@@ -170,7 +171,7 @@ def attack_goal(behaviours: Sequence[Behaviour], dataset: Dataset) -> Records | 
     wanted = [pair for pair in records if pair is not None]
     if not wanted:
         return None
-    return np.concatenate([x for x, _ in wanted]), _joined([y for _, y in wanted])
+    return concatenated([x for x, _ in wanted]), _joined([y for _, y in wanted])
 
 
 def _joined(labels: Sequence[np.ndarray]) -> np.ndarray:

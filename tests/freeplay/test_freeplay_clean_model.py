@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 
+from simdfl.formats.rules import Rules
 from simdfl.scenario.contract_terms import make_terms
 from simdfl.simulation.setups.verified import manifest
 from tests.freeplay import plain_training
@@ -24,6 +25,7 @@ def test_only_without_exact_rollbacks_does_a_play_leave_an_invalid_gradient(monk
     with monkeypatch.context() as patch:
         patch.setattr(manifest, "make_terms", partial(make_terms, tallies_disputes=False))
         patch.setattr(plain_training, "make_terms", manifest.make_terms)
+        patch.setattr(Rules, "of_terms", {"tallies_disputes": False})
         searched = ((seed, search(checked_world, [seed], most_tries=0)) for seed in range(FEW.stop, PLAYS))
         seed, finding = next((seed, finding) for seed, finding in searched if finding)
     assert finding.rule == "C1"

@@ -79,7 +79,7 @@ def test_lines_that_cannot_be_read_are_told_with_their_number(tmp_path, runs, ca
 
 @pytest.mark.parametrize(
     "content, sentence",
-    [(None, "cannot be read"), (b"\xff\xfe\x00", "not UTF-8"), (b"name,answer\n", "holds no answer")],
+    [(None, "cannot be read"), (b"\x81\x8d\x8f\x90\x9d", "not UTF-8"), (b"name,answer\n", "holds no answer")],
 )
 def test_files_without_answers_are_one_sentence(tmp_path, capsys, content, sentence) -> None:
     file = tmp_path / "answers.csv"

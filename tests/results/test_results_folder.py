@@ -107,7 +107,9 @@ def test_scenario_in_the_folder_loads_to_the_same_digest(run_folder: Path) -> No
     again = load(run_folder / "scenario.yaml")
     provenance = json.loads((run_folder / "provenance.json").read_text())
     assert again.digest == small_run()[0].digest == provenance["scenario_digest"]
-    assert again.baselines == small_run()[0].baselines
+    baselines = small_run()[0].baselines
+    assert again.baselines.keys() == baselines.keys()
+    assert all(again.baselines[name].model_dump() == baselines[name].model_dump() for name in baselines)
 
 
 def test_provenance_ties_the_folder_to_the_run(run_folder: Path) -> None:

@@ -166,7 +166,7 @@ TRIALS = {
     "protocol.gossip.degree": [Trial(1), Trial(1, {"protocol.gossip.partners": "random_neighbours"})],
     "protocol.canary_permille": Trial(500),
     "protocol.rollback_steps": [Trial("auto"), Trial("auto", {"protocol.validators": 0}, ("verified",))],
-    "protocol.replay_steps": [Trial(2), Trial(2, CARRYING, ("verified",))],
+    "protocol.replay_steps": [Trial(2), Trial(2, CARRYING | {"protocol.replay_steps": 1}, ("verified",))],
     "protocol.checks": [Trial("all"), Trial(1, {"learning.privacy.data": "private"}, ("verified",))],
     "contracts.sum_s": [Trial(100), Trial(100, {"protocol.exchange": "partitioned"}, ("verified",))],
     "protocol.arithmetic.name": [Trial("tolerant"), Trial("portable")],
@@ -367,6 +367,7 @@ def outcome(protocol, *batches):
 def _one_name_for_all_jobs(monkeypatch, tmp_path):
     """A verified job's draws follow from its declared settings, so that any key would seem to have an effect."""
     monkeypatch.setattr(manifest, "deviations", lambda scenario: {})
+    monkeypatch.setattr(manifest, "_resolved", lambda scenario: {"learning": {}})
     monkeypatch.chdir(tmp_path)
     np.save("weights.npy", np.full(50, 0.01, np.float32))
 

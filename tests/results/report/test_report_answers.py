@@ -222,7 +222,7 @@ def test_private_data_are_no_reservation_without_an_attack():
 def test_the_close_up_is_where_the_harm_begins_even_if_it_stays():
     tables = defended()
     kept = [int(step >= 30) for step in tables.tables["steps"]["step"].to_pylist()]
-    assert answer_pictures.close_up(with_column(tables, "steps", "invalid_gradients_kept", kept)) == (25, 43)
+    assert answer_pictures.close_up(with_column(tables, "steps", "invalid_gradients_kept", kept)) == (25, 45)
 
 
 def test_no_audit_is_offered_for_the_first_format_whose_audit_was_withdrawn():

@@ -20,7 +20,7 @@ from simdfl.simulation.recording import timeline
 
 TEXT = """
 name: watched
-protocol: {steps: 3}
+protocol: {steps: 3, verification: sampled}
 peers: {count: 6}
 topology: {name: complete}
 beacon: {group: ideal}

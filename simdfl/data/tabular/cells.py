@@ -15,11 +15,14 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import csv
 
+from simdfl.data.files.packing import PIECE_BYTES
 from simdfl.data.tabular.rows import SAMPLE_ROWS, Row, split_rows
 from simdfl.errors import UserError
 
 BLOCK_BYTES = 1 << 24
 """pyarrow parses this much at a time, and no row can be longer."""
+MOST_SLICES = 100
+"""A column in more pieces is slower to work on than to copy."""
 UNIT_SEPARATOR = "\x1f"
 """It stands in for a separator that pyarrow does not take."""
 BLANKS = ' \t\v\f\x1c\x1d\x1e\x1f"'
@@ -130,6 +133,7 @@ class Grid:
         lines = np.concatenate([self.lines, [line for line, _ in rows]]).astype(int)
         places = np.flatnonzero(np.pad(is_kept, (0, len(rows)), constant_values=True))
         order = places[np.argsort(lines[places], kind="stable")]
+        starts = np.flatnonzero(np.diff(order, prepend=-2) != 1)
         columns = []
         for index in range(width):
             own = (
@@ -138,8 +142,16 @@ class Grid:
                 else [pa.repeat("", len(self.lines))]
             )
             further = pa.array([cells[index] if index < len(cells) else "" for _, cells in rows], pa.string())
-            columns.append(Cells(pa.concat_arrays([*own, further]).take(order)))
+            columns.append(Cells(_taken(pa.chunked_array([*own, further]), order, starts)))
         return lines[order].tolist(), columns
+
+
+def _taken(texts: Any, order: np.ndarray, starts: np.ndarray) -> Any:
+    """Return texts in an `order` that has runs of adjacent rows from `starts` on; a few runs are not copied."""
+    if len(starts) > MOST_SLICES:
+        return texts.take(order)
+    runs = map(texts.slice, order[starts], np.diff(starts, append=len(order)))
+    return pa.chunked_array([chunk for run in runs for chunk in run.chunks], pa.string())
 
 
 def read_grid(text: str, separator: str, width: int, name: str) -> Grid:
@@ -164,7 +176,7 @@ def read_grid(text: str, separator: str, width: int, name: str) -> Grid:
     names = list(map(str, range(width)))
     try:
         table = csv.read_csv(
-            pa.BufferReader(f"\n{text}\n\n".encode(errors="replace")),  # an empty row 0, and one at the end
+            pa.BufferReader(_between_empty_rows(text)),
             csv.ReadOptions(column_names=names, use_threads=False, block_size=BLOCK_BYTES),
             csv.ParseOptions(
                 delimiter=delimiter,
@@ -190,6 +202,15 @@ def read_grid(text: str, separator: str, width: int, name: str) -> Grid:
         lines[regular],
         [(int(lines[at]), cells) for at, row in ragged.items() for _, cells in split_rows(row, delimiter, name)],
     )
+
+
+def _between_empty_rows(text: str) -> bytearray:
+    """Return a text in UTF-8 with an empty row 0 and one at the end; in pieces, it is copied only once."""
+    raw = bytearray(b"\n")
+    for start in range(0, len(text), PIECE_BYTES):
+        raw += text[start : start + PIECE_BYTES].encode(errors="replace")
+    raw += b"\n\n"
+    return raw
 
 
 def _for_arrow(text: str, separator: str) -> tuple[str, str]:

@@ -200,3 +200,13 @@ def test_a_file_beyond_the_limit_is_not_even_hashed(key, tmp_path, monkeypatch):
     monkeypatch.delattr(named_files, "_identify")
     with pytest.raises(UserError, match="limit is 2 GB"):
         load_given({"learning.dataset": "table"}, {key: file}, None, None)
+
+
+@pytest.mark.parametrize("every", [3, 400])
+def test_cells_keep_their_order_around_many_or_few_odd_lines(every, monkeypatch):
+    monkeypatch.setattr("simdfl.data.tabular.cells.PIECE_BYTES", 1000)
+    rows = [f"{row},ü{row}" + ("" if row % every else ",\n# a note") for row in range(1, 1300)]
+    table = read_table("\n".join(["number,word", *rows]).encode(), "t.csv")
+    assert table.numbers(0).tolist() == list(range(1, 1300))
+    assert table.texts(1) == [f"ü{row}" for row in range(1, 1300)]
+    assert table.lines == [row + 1 + (row - 1) // every for row in range(1, 1300)]

@@ -93,17 +93,6 @@ def step_value(gain_wei: int, deposit_wei: int, probability: Fraction, reporter_
     return (1 - probability) * gain_wei - probability * at_stake
 
 
-def career_value(value_wei: Fraction, probability: Fraction, lies: int) -> Fraction:
-    """Return the expected wei of cheating `lies` times, or until detected.
-
-    >>> career_value(Fraction(-66), Fraction(1, 10), 2)
-    Fraction(-627, 5)
-    """
-    survived = (1 - probability) ** lies
-    times = (1 - survived) / probability if probability else Fraction(lies)
-    return value_wei * times
-
-
 def derive_deposit(gain_wei: int, probability: Fraction, reporter_percent: int) -> int:
     """Return the smallest stake at which cheating does not pay, in wei.
 

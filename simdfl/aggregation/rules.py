@@ -25,7 +25,6 @@ from simdfl.aggregation.coordinatewise import (
     TrimmedMean,
 )
 from simdfl.aggregation.filters import ComparativeElimination, CovarianceFilter, DivideAndConquer, MoNNA
-from simdfl.aggregation.functions import FunctionRule as FunctionRule
 from simdfl.aggregation.functions import as_pre_aggregator, as_rule
 from simdfl.aggregation.krum import Krum, MultiKrum
 from simdfl.aggregation.lasa import LayerAdaptive

@@ -17,7 +17,6 @@ from simdfl.auditing.facts import Facts
 from simdfl.auditing.judging import LIES, GradientStatus, Slot
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
-from simdfl.auditing.records import HEAD_BYTES as HEAD_BYTES
 from simdfl.auditing.records import Records
 from simdfl.auditing.replaying import Replaying
 from simdfl.auditing.sums import Sums

@@ -23,7 +23,6 @@ from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Damaged, Unusable
 from simdfl.errors import CryptoError
 from simdfl.support.canonical_bytes import from_canonical_float32
-from simdfl.support.nesting import TEXT as TEXT
 from simdfl.support.nesting import is_deeper
 
 MAX_JSON_BYTES = 1 << 24

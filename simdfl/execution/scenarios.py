@@ -43,9 +43,8 @@ REPORT_EVERY = 25
 POLL_S = 0.1
 LATE_S = 0.01
 
-News = tuple[str, int, float, "float | None", int]
-"""Run, finished steps, simulated seconds, accuracy if evaluated, removed peers."""
 Show = Callable[..., None]
+"""Takes a run's news: its name, finished steps, simulated seconds, accuracy if evaluated, and removed peers."""
 
 _channel: Any = None
 
@@ -240,7 +239,7 @@ def _pass_on(channel: Any, show: Show) -> None:
 
 @contextmanager
 def _progress(console: Console | None, scenarios: Mapping[str, Scenario]) -> Iterator[Show]:
-    """Yield what shows :data:`News`: on a terminal as moving bars, elsewhere as a line now and then."""
+    """Yield what shows the runs' news: on a terminal as moving bars, elsewhere as a line now and then."""
     if console is None:
         yield lambda *news: None
         return

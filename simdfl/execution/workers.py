@@ -20,7 +20,6 @@ from types import ModuleType
 from typing import Any
 
 from simdfl.support.accelerators import has_one_owner, usable_gpus
-from simdfl.support.accelerators import visible_gpus as visible_gpus
 from simdfl.support.interrupts import held
 from simdfl.support.machine import ALLOWANCE, CORES, usable_cores
 from simdfl.support.shadowing import check_siblings

@@ -6,8 +6,6 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any
 
-from simdfl.units import SIGNATURE_BYTES as SIGNATURE_BYTES
-
 HEADER_BYTES = 8 + 8 + 4 + 4
 """Topic, step, sender and payload length."""
 

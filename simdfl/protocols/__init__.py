@@ -4,9 +4,7 @@ It may import ``aggregation``, ``chain``, ``crypto``, ``kernel``, ``learning``, 
 bottom layer.
 """
 
-from simdfl.plugins.protocols import SHIPPED, shipped_with
+from simdfl.plugins.protocols import SHIPPED
 
 PROTOCOLS = tuple(SHIPPED)
 """Names of the shipped protocols. Code that treats them differently asks their traits instead."""
-GOSSIP_PROTOCOLS = shipped_with("has_own_models")
-CHECKED_PROTOCOLS = shipped_with("is_checked")

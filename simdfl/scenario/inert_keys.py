@@ -7,8 +7,7 @@ results.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
 from operator import attrgetter
 from typing import Any
 
@@ -33,25 +32,6 @@ from simdfl.scenario.sections import Protocol
 from simdfl.support.formatting import listed
 
 
-@dataclass(frozen=True)
-class Condition:
-    """Keys that other settings can leave without effect.
-
-    Parameters
-    ----------
-    keys : str
-        Key paths without indices, separated by spaces.
-    holds : callable
-        Whether they have no effect in a scenario.
-    words : str
-        What follows "has no effect".
-    """
-
-    keys: str
-    holds: Callable[[Scenario], Any]
-    words: str
-
-
 def _has_own_graph(scenario: Scenario) -> bool:
     return (
         scenario.topology.name in ("from_file", "graph_sequence", "mixing_matrix")
@@ -61,7 +41,7 @@ def _has_own_graph(scenario: Scenario) -> bool:
 
 DERIVED_KEYS = frozenset(marked(Scenario, DERIVED))
 CONDITIONS = tuple(
-    Condition(" ".join(key for key in marks_by_key(Scenario) if is_within(key, [path])), mark.holds, mark.words)
+    (mark, frozenset(key for key in marks_by_key(Scenario) if is_within(key, [path])))
     for path, marks in marks_by_key(Scenario).items()
     for mark in marks
     if isinstance(mark, NoEffect)
@@ -107,7 +87,7 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
             continue  # every protocol and optimiser obeys it; only rescaling depends on them
         if not traits.uses(key):
             yield key, f"in the protocol {protocol!r}"
-        elif found := next((c for c in CONDITIONS if key in c.keys.split() and c.holds(scenario)), None):
+        elif found := next((mark for mark, keys in CONDITIONS if key in keys and mark.holds(scenario)), None):
             is_declared = traits.has_stakes and not is_within(key, marked(Scenario, UNDECLARED))
             is_drawn_from = is_declared and key.removeprefix("protocol.") not in BESIDE_CONTRACTS
             redraws = is_drawn_from and not scenario.beacon.paired

@@ -6,7 +6,7 @@ traits, and a test compares these with the calls of a run.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
@@ -14,18 +14,11 @@ from adversaries import ADVERSARIES, FAULTS
 from simdfl.errors import UserError
 from simdfl.notices import Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
-from simdfl.plugins.protocols import SHIPPED, Traits, shipped_with, traits_if_valid, traits_of
+from simdfl.plugins.protocols import SHIPPED, Traits, traits_if_valid, traits_of
 from simdfl.plugins.registry import find
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import MUST_APPLY, marked, protocol_traits, replay_steps
 from simdfl.scenario.inert_keys import is_changed
-
-CHECKED = frozenset(shipped_with("is_checked"))
-ASKED_BY: Mapping[str, frozenset[str]] = {
-    decision: frozenset(name for name, traits in SHIPPED.items() if decision in traits.decisions)
-    for decision in sorted(frozenset().union(*(traits.decisions for traits in SHIPPED.values())))
-}
-"""The shipped protocols that ask for a decision."""
 
 ABOUT_STAKES = ("false_remainder", "early_decryption", "reentry", "block_spam")
 """Attacks that need simdfl's contracts, although their decisions alone do not tell."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from simdfl.plugins.protocols import SHIPPED, traits_of
+from simdfl.plugins.protocols import traits_of
 
 
 @dataclass(frozen=True)
@@ -32,8 +32,6 @@ def pace_of(protocol: str) -> tuple[str, ...]:
     """Return a protocol's overrides: where nobody waits, gradients must take longer than messages to arrive."""
     return () if traits_of(protocol).is_synchronous else _SLOW_GRADIENTS
 
-
-PACE: Mapping[str, tuple[str, ...]] = {name: pace_of(name) for name in SHIPPED if pace_of(name)}
 
 ROUNDS = "learning.local_steps={count: 5, optimiser: {name: momentum, learning_rate: 0.05}}"
 TOLERANT = "protocol.arithmetic.name=tolerant"

@@ -8,11 +8,11 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from contracts_model.snapshot import state_digest
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine
 from simdfl.scenario import loads
 from simdfl.simulation import build
+from tests.support.contract_state import state_digest
 
 WORLD = """
 name: free

@@ -13,13 +13,13 @@ import pytest
 from contracts_model.court import Kind
 from contracts_model.runtime import Event
 from contracts_model.terms import Finding
-from simdfl.auditing.contributions import HEAD_BYTES
 from simdfl.auditing.facts import Case, Facts
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.inspection import Outcome, Request, _execute, inspect
 from simdfl.auditing.judging import Quality
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
+from simdfl.auditing.records import HEAD_BYTES
 from simdfl.auditing.report import as_record, as_text, lies_of, quality_of
 from simdfl.auditing.steps import Steps
 from simdfl.auditing.weaknesses import LIMITS

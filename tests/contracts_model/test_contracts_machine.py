@@ -14,10 +14,10 @@ from contracts_model.gas import (
     Meter,
     intrinsic_and_floor_gas,
 )
-from contracts_model.snapshot import state_digest
 from contracts_model.storage import Machine, Mapping, PeerSets, members
 from simdfl.crypto.hashing import keccak256
 from tests.support.contract_stage import DEPOSIT, GAS_LIMIT, Stage
+from tests.support.contract_state import state_digest
 
 # ---- storage prices
 

@@ -14,7 +14,7 @@ from simdfl.plugins.protocols import SHIPPED
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("simdfl", "topologies", "adversaries", "contracts_model")
 MAY_NAME = ("simdfl/plugins/protocols.py",)
-GROUPS = {"PROTOCOLS", "GOSSIP_PROTOCOLS", "CHECKED_PROTOCOLS"}
+GROUPS = {"PROTOCOLS"}
 NAME_OF_PROTOCOL = re.compile(r"""(protocol\.name|\[['"]protocol['"]\]|\.protocol)$""")
 IN_SCRIPT = re.compile(
     r"""\bprotocol(\.(includes|startsWith|endsWith)\(| *[!=]==? *["'`])"""
@@ -75,7 +75,7 @@ def test_no_script_of_a_page_does():
         'RATES = {"verified": 250.0}',
         '"gossip" in scenario.protocol.name',
         'about["protocol"].endswith("sgd")',
-        "name in GOSSIP_PROTOCOLS",
+        "name in PROTOCOLS",
         'match name:\n case "async_gossip": pass',
     ],
 )

@@ -19,7 +19,8 @@ import pytest
 
 from simdfl.errors import UserError
 from simdfl.names import keys
-from simdfl.protocols import GOSSIP_PROTOCOLS, PROTOCOLS
+from simdfl.plugins.protocols import shipped_with
+from simdfl.protocols import PROTOCOLS
 from simdfl.protocols.node import Compiled, Node
 from simdfl.scenario import json_schema
 from simdfl.scenario.catalogue import names_at
@@ -158,8 +159,8 @@ TRIALS = {
     "protocol.participation": Trial(0.5),
     "protocol.rule.name": [Trial("median"), Trial("self_centred_clip", {"learning.optimiser.learning_rate": 9})],
     "protocol.rule.params": [
-        Trial({"tau": 100}, {"protocol.rule": "centered_clip"}, all_but(*GOSSIP_PROTOCOLS)),
-        Trial({"tau": 0.01}, {"protocol.rule": "self_centred_clip"}, GOSSIP_PROTOCOLS),
+        Trial({"tau": 100}, {"protocol.rule": "centered_clip"}, all_but(*shipped_with("has_own_models"))),
+        Trial({"tau": 0.01}, {"protocol.rule": "self_centred_clip"}, shipped_with("has_own_models")),
     ],
     "protocol.rule.then": Trial("median", {"protocol.rule": {"name": "clip", "then": "mean"}}),
     "protocol.gossip.partners": Trial("one_peer_exponential", {"topology": "exponential"}),

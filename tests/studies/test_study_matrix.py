@@ -13,10 +13,11 @@ import spying
 from adversaries import ADVERSARIES, FAULTS
 from simdfl.cli import main
 from simdfl.execution import jobs
+from simdfl.plugins.protocols import SHIPPED
 from simdfl.protocols import PROTOCOLS
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
-from simdfl.simulation.effects import ASKED_BY, CHECKED, concerns
+from simdfl.simulation.effects import concerns
 from simdfl.studies.cells import SETTINGS
 from simdfl.studies.matrix import Row, all_cells, compare, describe, make_cell, run_matrix, without_attack
 from simdfl.studies.matrix_page import COLUMNS, draw, frame_of, markdown, write_csv
@@ -90,7 +91,10 @@ def test_no_running_protocol_asks_for_a_decision_that_the_table_denies(protocol:
     result = build(loads(spied, "spied", [f"protocol.name={protocol}"]).scenario).run()
     assert result.completed
     assert {"gradient", "slowness"} <= spying.ASKED
-    denied = {name for name in spying.ASKED - TRUST if protocol not in ASKED_BY.get(name, CHECKED)}
+    traits = SHIPPED[protocol]
+    denied = spying.ASKED - TRUST - traits.decisions
+    if traits.is_checked:  # only these may ask for a decision that no protocol lists
+        denied &= set().union(*(other.decisions for other in SHIPPED.values()))
     assert denied == set()
 
 

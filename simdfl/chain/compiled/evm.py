@@ -21,7 +21,6 @@ from eth_typing import Address
 from contracts_model.abi import ADDRESS_BYTES, WORD
 from contracts_model.gas import MAX_REFUND_QUOTIENT, intrinsic_and_floor_gas
 from contracts_model.runtime import Wallets
-from simdfl.chain.compiled.settings import MAX_CODE_BYTES as MAX_CODE_BYTES
 from simdfl.chain.compiled.state import BALANCE, CODE, Header, Key, TransactionState
 
 CREATION_GAS = 32_000

@@ -42,7 +42,7 @@ def settings_in_effect(world: World) -> dict[str, Any]:
         tree["protocol"]["rollback_steps"] = world.job.terms.rollback_steps
         tree["protocol"]["checks"] = world.job.terms.checks
         tree["beacon"]["threshold_percent"] = threshold_percent(scenario, scenario.peers.count)
-    idle = {key for condition in CONDITIONS if condition.holds(scenario) for key in condition.keys.split()}
+    idle = {key for condition, keys in CONDITIONS if condition.holds(scenario) for key in keys}
     is_routed = scenario.network.routing == "overlay"
     settings = {
         key: value

@@ -19,7 +19,6 @@ from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
 from simdfl.simulation.analysis.aggregation_weights import aggregation_rows, dropped_figures
 from simdfl.simulation.analysis.books import account_rows, call_rows, event_rows, standings
-from simdfl.simulation.analysis.books import keep_accounts as keep_accounts
 from simdfl.simulation.analysis.check_figures import check_figures, check_notices
 from simdfl.simulation.analysis.data_overview import overview_of
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange

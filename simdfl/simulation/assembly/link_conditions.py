@@ -23,7 +23,6 @@ from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Network as NetworkSection
 from simdfl.scenario.sections import ServerConfig, SpellConfig
-from simdfl.simulation.assembly.overlay import OVERLAY_DRAWS as OVERLAY_DRAWS
 from simdfl.simulation.assembly.overlay import draw_overlay as draw_overlay
 from simdfl.simulation.assembly.placement import (
     coarse_or_none,

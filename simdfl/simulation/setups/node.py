@@ -30,10 +30,7 @@ from simdfl.simulation.recording.personal_models import PersonalModels
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.baseline import DOWNLOAD, server_rules
 from simdfl.simulation.setups.gossip import unused_weights
-from simdfl.simulation.setups.node_chain import BALANCE_WEI as BALANCE_WEI
 from simdfl.simulation.setups.node_chain import add_chain, beacon_of
-from simdfl.simulation.setups.node_notices import ASKED_THROUGH as ASKED_THROUGH
-from simdfl.simulation.setups.node_notices import USED_THROUGH as USED_THROUGH
 from simdfl.simulation.setups.node_notices import node_notices
 from simdfl.simulation.setups.node_rules import NodeRules
 from simdfl.simulation.world import World

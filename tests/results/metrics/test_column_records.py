@@ -13,10 +13,10 @@ from simdfl.results.metrics.columns import (
     LEAKAGE,
     METRICS,
     OF_TABLE,
-    PRIVACY,
     TABLES,
     unit_of,
 )
+from simdfl.results.metrics.figure_columns import OF_PRIVACY
 from simdfl.results.metrics.measures import Measure, measure_of, possible
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.results.sweeps.sweep_tables import collect_sweep
@@ -66,7 +66,8 @@ def test_every_figure_is_computed_under_its_declared_name():
     """A figure that the summary spells differently would be empty in every run."""
     result = small_run()[1]["main"]
     computed = {name for name, value in run_figures(result).items() if value is not None}
-    optional = {"attack_success", "last_ban_s", "last_ban_step", *BREAKDOWN, *DISCLOSURE, *PRIVACY, *LEAKAGE}
+    optional = {"attack_success", "last_ban_s", "last_ban_step", *BREAKDOWN, *DISCLOSURE, *LEAKAGE}
+    optional |= {column.name for column in OF_PRIVACY}
     optional |= {"honest_net_tokens", "byzantine_net_tokens"}  # tests/chain/compiled has runs with tokens
     assert set(FIGURES) - optional - computed - set(result.summary) == set()
 

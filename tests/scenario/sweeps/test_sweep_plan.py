@@ -9,9 +9,10 @@ import pytest
 from simdfl.cli import main
 from simdfl.errors import UserError
 from simdfl.execution.forecast import estimate_s
-from simdfl.execution.workers import visible_gpus, worker_environment
+from simdfl.execution.workers import worker_environment
 from simdfl.scenario.sweeps.points import Plan, load_plan
 from simdfl.scenario.sweeps.sweep_file import sweep_schema_text
+from simdfl.support.accelerators import visible_gpus
 from tests.execution.sweeping import BASE, ROOT
 
 SWEEPS = sorted((ROOT / "scenarios" / "sweeps").glob("*.yaml"))

@@ -16,7 +16,7 @@ from simdfl.results.storage.collecting import collect
 from simdfl.results.text.run_sentences import accounts_sentence
 from simdfl.scenario import loads
 from simdfl.simulation import RunResult, build
-from simdfl.simulation.analysis.tables import keep_accounts
+from simdfl.simulation.analysis.books import keep_accounts
 from simdfl.simulation.world import World
 from simdfl.units import ETHER, format_wei
 

@@ -20,7 +20,6 @@ from contracts_model.incentives import (
     Stakes,
     breakeven_gain,
     canary_probability,
-    career_value,
     derive_deposit,
     detection_probability,
     looking_pays_from,
@@ -90,7 +89,6 @@ def test_an_invalid_gradient_is_an_expected_loss_with_the_stake_of_every_shipped
         rate = lowest(*drawn_rate(stakes.n, stakes.b, stakes.validators))
         value = step_value(stakes.gain_wei, stakes.deposit_wei, rate, stakes.reporter_percent)
         assert value < 0, name
-        assert career_value(value, rate, 1000) < value, name
         assert stakes.safe_deposit_wei is not None
         assert stakes.safe_deposit_wei < stakes.deposit_wei, name
 
@@ -156,14 +154,6 @@ def test_a_cheater_and_its_colluding_challenger_together_lose_at_least_half_of_t
     deposit: int, percent: int
 ) -> None:
     assert step_value(0, deposit, Fraction(1), percent) <= -Fraction(deposit, 2)
-
-
-@given(value=st.fractions(-100, 100), rate=RATE, lies=st.integers(1, 30))
-def test_the_payoff_of_repeated_cheating_weights_each_step_by_the_chance_of_being_undetected_so_far(
-    value: Fraction, rate: Fraction, lies: int
-) -> None:
-    assert career_value(value, rate, lies) == sum(value * (1 - rate) ** told for told in range(lies))
-    assert career_value(value, Fraction(0), lies) == lies * value
 
 
 def test_more_validators_or_fewer_peers_lower_the_safe_stake() -> None:

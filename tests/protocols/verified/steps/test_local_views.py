@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from contracts_model.snapshot import state_digest
 from simdfl.network import Message, Traffic
 from simdfl.network.tcp import FIRST_WINDOW
 from simdfl.simulation import World
+from tests.support.contract_state import state_digest
 from tests.support.small_runs import CHANNEL, attack, build_small, events, start
 
 LOCAL = "network.knowledge=local"

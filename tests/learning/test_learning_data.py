@@ -11,7 +11,7 @@ from scipy import stats
 from contracts_model.merkle import merkle_root
 from simdfl.crypto.hashing import xof
 from simdfl.data import dataset as data_room
-from simdfl.data.dataset import load_digits, make_synthetic, record_leaf
+from simdfl.data.dataset import leaves_of, load_digits, make_synthetic
 from simdfl.errors import UserError
 from simdfl.learning.datasets import DATASETS
 from simdfl.learning.sampling import batch_indices, multiply_shift
@@ -120,6 +120,6 @@ def test_indices_are_uniform():
 
 def test_the_root_of_the_records_is_over_the_leaf_of_each():
     data = make_synthetic(Rng(1).stream("data"), n_train=5, n_test=3, dim=4)
-    train = [record_leaf(b"train", x, y) for x, y in zip(data.x_train, data.y_train, strict=True)]
-    test = [record_leaf(b"test", x, y) for x, y in zip(data.x_test, data.y_test, strict=True)]
+    train = [leaves_of(b"train", x[None], y[None])[0] for x, y in zip(data.x_train, data.y_train, strict=True)]
+    test = [leaves_of(b"test", x[None], y[None])[0] for x, y in zip(data.x_test, data.y_test, strict=True)]
     assert data.merkle_root() == merkle_root(train + test)

@@ -11,7 +11,7 @@ from sklearn import metrics
 
 import simdfl
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.data.dataset import Dataset, record_leaf
+from simdfl.data.dataset import Dataset, leaves_of
 from simdfl.errors import UserError
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.models import MODELS
@@ -114,7 +114,9 @@ def test_a_loss_that_makes_no_sense_is_refused(loss, named):
 def test_the_merkle_root_binds_real_targets_exactly():
     roots = {Dataset("", X, y, X, REAL.copy(), 2).merkle_root() for y in (REAL.copy(), np.nextafter(REAL, 9))}
     assert len(roots) == 2
-    assert record_leaf(b"train", X[0], np.float32(0)) != record_leaf(b"train", X[0], np.int32(0))
+    assert leaves_of(b"train", X[:1], np.zeros(1, np.float32)) != leaves_of(
+        b"train", X[:1], np.zeros(1, np.int32)
+    )
 
 
 @pytest.mark.extended

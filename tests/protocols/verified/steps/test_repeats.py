@@ -70,6 +70,14 @@ def test_attackers_that_each_strike_in_the_then_last_step_postpone_the_end_each_
     assert_whole(world, result, tmp_path / "run")
 
 
+def test_an_idle_step_leaves_no_residual_and_owes_no_gradient(tmp_path):
+    world, result = run_small(BARE, striking(STEPS - 1))
+    history = world.chain.history
+    assert history.acted(STEPS) == world.honest | history.idle[STEPS]
+    assert not history.roots[STEPS]
+    assert audit_with_head(tmp_path / "run", result).unused == 0
+
+
 def test_figures_and_notices_count_the_repeated_steps():
     groups = "adversaries=[{name: sign_flip, peers: [9], start_step: 6}, {name: zero, peers: [8], start_step: 8}]"
     _, result = run_small(BARE, groups, "contracts.contribution={every: 1, permutations: 2, records: 4}")

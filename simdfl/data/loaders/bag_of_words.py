@@ -51,18 +51,29 @@ def hashed(texts: Iterable[Any]) -> Any:
 
 
 def mean_words(cells: Any) -> float:
-    """Return the mean number of words in evenly spaced cells of a list or array; numbers have none.
+    """Return the mean number of words in evenly spaced cells of a list or array; a word has a letter.
 
     >>> mean_words(["not bad", "很好吃啊", None])
     3.0
     """
     spaced = cells[:: max(1, len(cells) // COUNTED_TEXTS)]
-    counts = [len(SPACED_WORD.findall(cell)) for cell in spaced if isinstance(cell, str) and cell]
+    counts = [_count_words(cell) for cell in spaced if isinstance(cell, str) and cell]
     return float(np.mean(counts)) if counts else 0.0
 
 
+def _count_words(text: str) -> int:
+    return sum(any(map(str.isalpha, token)) for token in SPACED_WORD.findall(text))
+
+
+def only_column(samples: Any) -> Any:
+    """Return the cells (n,) of a table or array (n, 1); other samples as they are."""
+    is_table = isinstance(samples, np.ndarray) or hasattr(type(samples), "columns")
+    return np.asarray(samples)[:, 0] if is_table and getattr(samples, "shape", ())[1:] == (1,) else samples
+
+
 def are_texts(samples: Any) -> bool:
-    """Return whether samples are a list, array or Series of texts with several words."""
+    """Return whether samples are a list, array or single column of texts with several words."""
+    samples = only_column(samples)
     if not isinstance(samples, (list, tuple)) and getattr(samples, "ndim", 0) != 1:
         return False
     is_numeric = getattr(getattr(samples, "dtype", None), "kind", "O") not in "OUT"

@@ -41,6 +41,7 @@ JOINED_ROWS = 2048
 """Columns are joined in pieces that stay in the processor's cache."""
 PIXEL_MAX = 255.0
 LIST_THEM = "params.features lists the columns to learn from"
+TOO_MANY_TEXTS = "have too many different texts"
 OTHER_CURES = "or list the column in params.categorical or params.ignore"
 
 
@@ -54,6 +55,7 @@ def make_features(
     counters: Collection[str] = (),
     size: Size = None,
     may_be_empty: bool = False,
+    sentences: Collection[str] = (),
 ) -> tuple[np.ndarray, tuple[str, ...]]:
     """Return the samples (n, d) float32, or (n, *shape) of one column of images or arrays, and their columns.
 
@@ -74,6 +76,8 @@ def make_features(
         To which images are resized.
     may_be_empty : bool
         Whether the table has texts to learn from, so that none of these columns need be left.
+    sentences : collection of str
+        Columns of sentences that are not learned from.
 
     Raises
     ------
@@ -90,6 +94,8 @@ def make_features(
             left_out["stand beside images"].append(name)
         elif name in counters:
             left_out["number the rows"].append(name)
+        elif name in sentences:
+            left_out[TOO_MANY_TEXTS].append(name)
         elif name in images:
             blocks.append(decode_images(column.tolist(), place, size, is_portable))
         elif _is_array(_first(column)):
@@ -115,7 +121,7 @@ def make_features(
                     filled.append(name)
                 blocks.append(_scaled(numbers, _known(trained), scale, is_portable).astype(np.float32)[:, None])
     for reason, names in left_out.items():
-        cure = f"; {LIST_THEM}" if reason == "number the rows" else ""
+        cure = f"; {LIST_THEM}" if reason in ("number the rows", TOO_MANY_TEXTS) else ""
         notify(f"{WHERE}: columns that {reason} are left out: {listed(names)}{cure}.", INPUT_NOTE, WHERE)
     if filled:
         notify(
@@ -149,7 +155,7 @@ def without_masks_and_dates(frame: pd.DataFrame, chosen: Collection[str]) -> pd.
     bits = [name for name in lengths if len(lengths) > 1 and all(map(_are_bits, frame[name]))]
     masked = {length for name, length in lengths.items() if name not in bits}
     masks = [name for name in bits if lengths[name] in masked and name not in chosen]
-    dates = [name for name in frame if _holds_dates(frame[name]) and name not in chosen]
+    dates = [name for name in frame if holds_dates(frame[name]) and name not in chosen]
     if dates and len(dates) == len(frame.columns):
         notify(f"{WHERE}: there are only the dates in {listed(dates)} to learn from.", "masks_or_dates", WHERE)
         return frame
@@ -160,7 +166,8 @@ def without_masks_and_dates(frame: pd.DataFrame, chosen: Collection[str]) -> pd.
     return frame.drop(columns=[*masks, *dates]) if masks or dates else frame
 
 
-def _holds_dates(column: pd.Series) -> bool:
+def holds_dates(column: pd.Series) -> bool:
+    """Return whether a column has dates, as opposed to texts that spell them."""
     return column.dtype.kind == "M" or pd.api.types.infer_dtype(column) in ("date", "datetime", "period")
 
 
@@ -260,7 +267,7 @@ def _useless(name: str, trained: np.ndarray, is_chosen: bool) -> str:
         return ""
     different = len(np.unique(known))
     if is_text and are_too_many(different, len(trained)):
-        return "have too many different texts"
+        return TOO_MANY_TEXTS
     return "number the rows" if name.lower() in ROW_NUMBERS and different == len(trained) else ""
 
 

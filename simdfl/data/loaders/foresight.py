@@ -66,4 +66,4 @@ def _has_text_columns(tables: Any, params: Mapping[str, Any]) -> bool:
     else:
         sources = [as_source(table, "the table", roles) for table in _parts(tables)]
     labelled = [source for source in sources if source.has_labels(roles)]
-    return bool(labelled and text_columns(labelled, roles.within(labelled[0])))
+    return bool(labelled and text_columns(labelled, roles.within(labelled[0])).read)

@@ -9,7 +9,7 @@ import numpy as np
 
 from simdfl.data.dataset import IGNORED, Dataset
 from simdfl.data.labels import are_ignored, listed, read_labels
-from simdfl.data.loaders.bag_of_words import are_texts, hashed
+from simdfl.data.loaders.bag_of_words import are_texts, hashed, only_column
 from simdfl.data.named_splits import divide, tests_by_site
 from simdfl.data.sparse_rows import SparseRows, concatenated, is_sparse
 from simdfl.data.splitting import (
@@ -169,40 +169,56 @@ def join_pairs(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.nda
     """Return the samples of all parts, their targets, and the number of the part that each came from."""
     has_texts = any(are_texts(x) for x, _ in parts.values())
     read = {suffix: _read_pair(pair, suffix, where, has_texts) for suffix, pair in parts.items()}
+    xs, ys = (
+        _in_one_order({f"{side}{key}": (read[key][at], _column_names(parts[key][at])) for key in parts}, where)
+        for at, side in enumerate("xy")
+    )
     first, *others = read
     for suffix in others:
-        x, y = (
-            _by_name(array, given, model, where, f"{side}{suffix}", f"{side}{first}")
-            for side, array, given, model in zip("xy", read[suffix], parts[suffix], parts[first])
-        )
-        read[suffix] = x, y
         for what, name, one, other in zip(("samples", "targets"), "xy", read[first], read[suffix]):
             if one.shape[1:] != other.shape[1:]:
                 raise UserError(
                     f"{where}: {what} have shape {one.shape[1:]} in {name}{first} and {other.shape[1:]} in "
                     f"{name}{suffix}"
                 )
-    xs, ys = zip(*read.values())
     if len({y.dtype.kind in "US" for y in ys if y.dtype.kind != "O"}) > 1:
         raise UserError(f"{where}: some labels are texts and others numbers; give all in one way")
     return concatenated(xs), np.concatenate(ys), np.repeat(np.arange(len(xs)), [len(x) for x in xs])
 
 
-def _by_name(array: np.ndarray, given: Any, first: Any, where: str, what: str, first_what: str) -> np.ndarray:
-    """Return the `array` of a `given` table with its columns in the order of the `first`, if both name theirs."""
-    names, wanted = _column_names(given), _column_names(first)
-    if min(len(names), len(wanted)) < 2 or names == wanted:
-        return array
+def _in_one_order(parts: Mapping[str, tuple[np.ndarray, list[str]]], where: str) -> list[np.ndarray]:
+    """Return arrays, given with their columns' names, in the order of the first that names its columns.
+
+    A single target (n,) may have any name.
+    """
+    named = {what: names for what, (array, names) in parts.items() if names and array.ndim > 1}
+    first = min(named, key=lambda what: _are_numbered(named[what]), default="")
+    return [
+        _by_name(array, names, named[first], where, what, first) if what in named else array
+        for what, (array, names) in parts.items()
+    ]
+
+
+def _by_name(array: np.ndarray, given: list[str], first: list[str], where: str, what: str, of: str) -> np.ndarray:
+    """Return an array whose columns have the `given` names in the order of the `first`, which are those `of`."""
+    names, wanted = given, first
     if set(names) != set(wanted):
         names, wanted = ([key_of(name) for name in some] for some in (names, wanted))
+    if names == wanted:
+        return array
     if len(set(names)) == len(names) == len(wanted) and set(names) == set(wanted):
         return array[:, [names.index(name) for name in wanted]]
-    if any(some == list(map(str, range(len(some)))) for some in (names, wanted)):  # pandas has numbered them
+    if _are_numbered(given):
         return array
     raise UserError(
-        f"{where}: {what} has the columns {listed(_column_names(given))}, and {first_what} has "
-        f"{listed(_column_names(first))}; name them alike, or give arrays to pair them by position"
+        f"{where}: {what} has the columns {listed(given)}, and {of} has {listed(first)}; name them alike, or "
+        "give arrays to pair them by position"
     )
+
+
+def _are_numbered(names: list[str]) -> bool:
+    """Return whether columns have only the numbers that pandas gives them."""
+    return set(names) == set(map(str, range(len(names))))
 
 
 def _column_names(table: Any) -> list[str]:
@@ -253,5 +269,6 @@ def _as_samples(x: Any, has_texts: bool) -> Any:
     """Return an array, or sparse rows of a sparse matrix or of texts, of which a small part may have one word."""
     if is_sparse(x):
         return SparseRows.of(x) if x.ndim == 2 and x.dtype.kind in "biuf" else np.empty(0)
-    is_list = isinstance(x, (list, tuple)) or getattr(x, "ndim", 0) == 1
-    return hashed(x) if has_texts and is_list and any(isinstance(text, str) for text in x) else np.asarray(x)
+    texts = only_column(x) if has_texts else ()
+    is_list = isinstance(texts, (list, tuple)) or getattr(texts, "ndim", 0) == 1
+    return hashed(texts) if is_list and any(isinstance(text, str) for text in texts) else np.asarray(x)

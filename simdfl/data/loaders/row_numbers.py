@@ -31,16 +31,7 @@ def row_counters(frames: Sequence[pd.DataFrame], features: Sequence[str], chosen
 
     `chosen` ones stay. So do all, with a notice, if nothing else could be learned from.
     """
-    counters = []
-    for name in features:
-        if name not in chosen and all(_is_numeric(frame[name]) for frame in frames):
-            parts = [
-                pd.to_numeric(frame[name], errors="coerce").to_numpy(float, na_value=np.nan) for frame in frames
-            ]
-            telling = [part for part in parts if len(part) >= FEWEST_IN_STEP]
-            in_each = bool(telling) and all(_counts(name, part) for part in telling)
-            if in_each or (len(parts) > 1 and _counts(name, np.concatenate(parts))):
-                counters.append(name)
+    counters = [name for name in features if name not in chosen and numbers_rows(frames, name)]
     if counters and len(counters) == len(features):
         notify(
             f"{WHERE}: there is only {listed(counters)} to learn from, which seems to number the rows.",
@@ -49,6 +40,16 @@ def row_counters(frames: Sequence[pd.DataFrame], features: Sequence[str], chosen
         )
         return []
     return counters
+
+
+def numbers_rows(frames: Sequence[pd.DataFrame], name: str) -> bool:
+    """Return whether a column numbers the rows of each table, or of all together."""
+    if not all(_is_numeric(frame[name]) for frame in frames):
+        return False
+    parts = [pd.to_numeric(frame[name], errors="coerce").to_numpy(float, na_value=np.nan) for frame in frames]
+    telling = [part for part in parts if len(part) >= FEWEST_IN_STEP]
+    in_each = bool(telling) and all(_counts(name, part) for part in telling)
+    return in_each or (len(parts) > 1 and _counts(name, np.concatenate(parts)))
 
 
 def _is_numeric(column: pd.Series) -> bool:

@@ -35,7 +35,7 @@ from simdfl.data.loaders.frames import Roles, Source
 from simdfl.data.loaders.pixels import Size
 from simdfl.data.loaders.row_numbers import row_counters
 from simdfl.data.loaders.spellings import spelt_alike
-from simdfl.data.loaders.text_columns import text_columns, with_words
+from simdfl.data.loaders.text_columns import TextColumns, text_columns, with_words
 from simdfl.data.splitting import (
     WHERE,
     check_test_labels,
@@ -90,7 +90,7 @@ def make_dataset(
         raise UserError(f"{WHERE}.params.features: lists the label {listed(roles.label)}; leave it out")
     features = roles.features_in(trained[0])
     frames = [_columns(source, [*roles.label, *features], roles.user, source in trained) for source in sources]
-    texts = text_columns(trained, roles) if cleaning.reads_sentences else []
+    texts, unread = text_columns(trained, roles) if cleaning.reads_sentences else TextColumns()
     features = [name for name in features if name not in texts]
     chosen, counters = {*roles.features, *roles.categorical}, []
     if cleaning.unifies_spellings:
@@ -109,7 +109,7 @@ def make_dataset(
 
     frame = frame.astype(dict.fromkeys(set(roles.categorical) & set(frame), "category"))
     if cleaning.refuses_dirty_cells:
-        refuse_dirty_cells(frame, roles.label, features, place)
+        refuse_dirty_cells(frame, roles.label, [name for name in features if name not in unread], place)
     if not cleaning.keeps_durations:
         durations = [name for name in frame if frame[name].dtype.kind == "m"]
         frame = frame.assign(**{str(name): frame[name] - frame[name].min() for name in durations})
@@ -132,10 +132,10 @@ def make_dataset(
         without_masks_and_dates(frame[features], chosen) if cleaning.drops_masks_and_dates else frame[features]
     )
     x, used = make_features(
-        columns, ~is_test, scale, chosen, place, is_portable(rng), counters, size, bool(texts)
+        columns, ~is_test, scale, chosen, place, is_portable(rng), counters, size, bool(texts), unread
     )
     if texts:
-        x, used = with_words(x, frame[texts]), (*used, *texts)
+        x, used = with_words(x, frame[list(texts)]), (*used, *texts)
     target_scale = None
     if scale_target and classes:
         note_unused("scale_target", ", as the targets are classes")

@@ -137,3 +137,34 @@ def test_recurring_words_among_labels_are_classes_and_integers_among_words_are_c
             tmp_path, {"x": np.sin(np.arange(40)), "code": codes, "label": ["1", "2", "3", "4+"] * 10}
         )
     assert (data.class_names, data.feature_names) == (("1", "2", "3", "4+"), ("x",))
+
+
+def test_frames_match_the_first_that_names_its_columns():
+    sites = {"p": (X.to_numpy(), Y), "q": (X, Y), "r": (X[["age", "dose", "weight"]], Y)}
+    assert load(sites, test=(X, Y)).x_train.tolist() == 3 * X.to_numpy().tolist()
+
+
+def test_a_single_feature_must_keep_its_name_but_a_single_target_need_not():
+    with pytest.raises(UserError, match="x_test has the columns 'age'"):
+        load((X[["dose"]], Y, X[["age"]], Y))
+    assert load((X.to_numpy(), pd.DataFrame({"a": Y}), X, pd.DataFrame({"b": Y}))).y_test.tolist() == Y.tolist()
+
+
+@pytest.mark.parametrize(
+    ("column", "cells"),
+    [
+        ("label", ["0", "1", *["#REF!"] * 30, *"01" * 44]),
+        ("label", ["0", "1", "O", "O", *"01" * 58]),
+        ("x", ["red", "blue", "#DIV/0!", *["red"] * 117]),
+        ("x", ["18", "19", *["unknown"] * 72, *map(str, range(20, 66))]),
+    ],
+)
+def test_dirty_cells_that_recur_are_refused(tmp_path, column, cells):
+    with pytest.raises(UserError, match=rf"rows.csv:4: .*'{column}'"):
+        load_csv(tmp_path, {"x": np.sin(np.arange(120)), "label": np.arange(120) % 2, column: cells})
+
+
+def test_fractions_among_a_majority_of_codes_are_categories(tmp_path):
+    codes = [f"V5{row % 4}" if row % 4 else f"250.{row % 15}" for row in range(120)]
+    data = load_csv(tmp_path, {"icd": codes, "label": np.arange(120) % 2})
+    assert data.input_shape == (len({codes[row] for row in data.source_rows}),)

@@ -25,6 +25,7 @@ from simdfl.data.files.records import Record, holds_records, read_records
 from simdfl.data.labels import listed
 from simdfl.data.libraries.loaded_samples import reading_of
 from simdfl.data.libraries.yielded import ImageInMode
+from simdfl.data.loaders.bag_of_words import are_texts
 from simdfl.data.loaders.features import OTHER_CURES
 from simdfl.data.loaders.pixels import is_image
 from simdfl.data.splitting import WHERE, note_unused
@@ -88,9 +89,10 @@ class Source:
         columns = list(self.frame.columns)
         found = _matching(columns, [name])
         if not found:
+            numbered = ", or set params.header: false if the first row is a sample" if name.isdecimal() else ""
             raise UserError(
                 f"{WHERE}.params.{key}: {self.name} has no column {name!r}{nearest(name, columns)}; use one of "
-                f"{listed(columns, LISTED_COLUMNS)}"
+                f"{listed(columns, LISTED_COLUMNS)}{numbered if self.lines else ''}"
             )
         return found[0]
 
@@ -104,6 +106,8 @@ class Source:
         """
         columns = list(self.frame.columns)
         found = [column for column in columns if key_of(column) in USUAL_LABELS] or self.class_columns
+        if not found and columns == ["0", "1"]:  # without a header, what stands beside texts is their label
+            found = [column for column in columns if not are_texts(self.frame[column])]
         # Beside a column x, one called y is a coordinate.
         if len(found) != 1 or (key_of(found[0]) == "y" and "x" in map(key_of, columns) and len(columns) > 2):
             raise UserError(
@@ -245,7 +249,7 @@ def _of_parquet(table: Any, name: str, roles: Roles) -> Source:
 def read_separated(raw: bytes, name: str, roles: Roles, layout: Mapping[str, Any]) -> Source:
     """Return the table in the unpacked bytes of a CSV or TSV file."""
     expected = roles.header_words()
-    table = read_table(raw, name, expect=expected, **layout)
+    table = read_table(raw, name, expect=expected, free_text=True, **layout)
     for note in table.notes:
         cell = QUOTED_CELL.search(note)
         notify(Notice(note, INPUT_NOTE, WHERE).quoting(cell[0] if cell else ""))

@@ -26,7 +26,7 @@ ORIGIN_NAMES = {"user", "userid", "author", "client", "site", "source", "date", 
 
 
 class TextColumns(NamedTuple):
-    """The features that hold sentences: those that are `read` as a bag of words, and those that are `left_out`."""
+    """The features that hold sentences: those that are `read` as a bag of words, and those `left_out`."""
 
     read: Sequence[str] = ()
     left_out: Sequence[str] = ()

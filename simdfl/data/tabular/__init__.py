@@ -3,7 +3,8 @@
 What can be read in two ways is refused with a sentence that names the line. Rows that are left out are listed in
 the table's ``notes``.
 
-``rows`` finds the separator, ``cells`` splits the text, and ``layout`` tells the table from what surrounds it.
+``rows`` finds the separator, ``quotes`` deals with stray quotes, ``cells`` splits the text, and ``layout`` tells
+the table from what surrounds it.
 
 It may import ``files`` and the bottom layer of simdfl.
 """

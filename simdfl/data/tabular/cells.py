@@ -122,6 +122,8 @@ class Grid:
     columns: list[Cells]
     lines: np.ndarray
     ragged: list[Row]
+    spans_lines: bool
+    """Whether a quoted cell holds a line end."""
 
     def rows(self, is_wanted: np.ndarray) -> list[Row]:
         """Return some rows and all ragged ones in the file's order, without those that are empty."""
@@ -201,6 +203,7 @@ def read_grid(text: str, separator: str, width: int, name: str) -> Grid:
         [Cells(pc.utf8_trim_whitespace(column) if has_blanks else column) for column in table.columns],
         lines[regular],
         [(int(lines[at]), cells) for at, row in ragged.items() for _, cells in split_rows(row, delimiter, name)],
+        bool(heights.max() > 1),
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 from statistics import median_high
 from typing import TYPE_CHECKING
@@ -14,6 +14,7 @@ import numpy as np
 from simdfl.data.files.packing import decode, unpack
 from simdfl.data.files.parquet import is_parquet, labelled_columns, read_parquet
 from simdfl.data.tabular.numerals import is_missing, is_quantity
+from simdfl.data.tabular.quotes import quoted_comments, refuse_stray_quotes, with_literal_quotes
 from simdfl.data.tabular.rows import (
     COMMENTS,
     SAMPLE_ROWS,
@@ -33,6 +34,8 @@ QUOTED_CELL = re.compile(r""" \(['"].*['"]\)""")
 """The form in which a table's notes quote a cell, so that it can be left out for private data."""
 TITLE_ROWS = 30
 """The header is looked for among this many rows."""
+NAME_WORDS = 2
+"""A cell with more words may be a sentence, and not the name of a column."""
 TOTALS = {"total", "totals", "sum", "grandtotal", "subtotal"}
 """First cells of a last row that sums up the others."""
 RULE = re.compile(r"(?=.*(---|===))[-=:+|]+")
@@ -50,6 +53,7 @@ def read_table(
     encoding: str | None = None,
     decimal: str | None = None,
     expect: Iterable[str] = (),
+    free_text: bool = False,
 ) -> Table:
     r"""Read a table from the bytes of a CSV, TSV, text or Parquet file.
 
@@ -64,6 +68,8 @@ def read_table(
         Found from the content unless given.
     expect : iterable of str
         Names of columns, by which the header is told from titles above it.
+    free_text : bool
+        Whether cells may hold sentences, which can begin with a stray quote or like a comment.
 
     Raises
     ------
@@ -83,24 +89,38 @@ def read_table(
     if separator is not None and len(separator) != 1:
         raise UserError(f"{name}: the separator {separator!r} is not one character; give one such as ';'")
     separator = separator or stated or find_separator(text)
+    if free_text and separator == "\t":
+        text = with_literal_quotes(text)
     expected = {key_of(word) for word in expect} - {""}
     head = [row for row in islice(split_rows(text, separator, name), 2 * SAMPLE_ROWS) if not is_rule(row[1])]
-    if all(is_comment(cells) for _, cells in head):
+    quoted = quoted_comments(text) if free_text else set()
+    if all(is_comment(cells) and line not in quoted for line, cells in head):
         raise UserError(f"{name}: is empty; give a table with a header and rows")
     width = _usual_width(head)
     first = _first_row([cells for _, cells in head[:SAMPLE_ROWS]], width, expected)
+    has_texts = free_text and _begin_with_words(head[first + 1 :])
+
+    def is_sample(row: Row) -> bool:
+        return row[0] in quoted or (has_texts and len(row[1]) == width > 1 and all(row[1][1:]))
+
+    if header is None:
+        below = _rows_below(head[first], head, width, is_sample)
+        header = _is_header(head[first][1], below, expected)
+        header = header and not (free_text and _is_labelled_text(head[first][1], below, expected))
+    while not header and first and head[first - 1][0] in quoted and filled(head[first - 1][1]) == width:
+        first -= 1
     top, titles = head[first], [cells for _, cells in head[:first]]
     notes = []
     if any(not is_comment(cells) and filled(cells) > 1 for cells in titles):
         notes.append(f"{name}: the table begins in line {top[0]}; the lines above it are left out.")
-    if header is None:
-        header = _is_header(top[1], _rows_below(top, head, width), expected)
 
     from simdfl.data.tabular.cells import read_grid  # it imports pyarrow
 
     grid = read_grid(text, separator, width, name)
+    if free_text and separator != " " and grid.spans_lines:
+        refuse_stray_quotes(text, separator, name)
     is_examined = _to_examine(grid, top[1] if header else [], head[-1][0])
-    body = _rows_below(top, grid.rows(is_examined), width)
+    body = _rows_below(top, grid.rows(is_examined), width, is_sample)
     names, body = _take_header(top, body, name, notes) if header else ([], [top, *body])
     body = without_footer(body, name, notes)
     if not body:
@@ -127,12 +147,26 @@ def _to_examine(grid: Grid, header: list[str], last_of_head: int) -> np.ndarray:
     return is_doubtful
 
 
-def _rows_below(top: Row, rows: list[Row], width: int) -> list[Row]:
-    """Return the rows below the first one of the table, without comments and drawn lines."""
+def _begin_with_words(rows: list[Row]) -> bool:
+    """Return whether the first column holds texts; in one of numbers, ``# 1.5`` is a row that is commented out."""
+    firsts = [cells[0] for _, cells in rows if not is_comment(cells) and not is_missing(cells[0])]
+    return 2 * sum(map(is_quantity, firsts)) <= len(firsts)
+
+
+def _is_labelled_text(top: list[str], below: list[Row], expected: set[str]) -> bool:
+    """Return whether a first row is a sentence beside a label that recurs in its column, and so no header."""
+    others = [cells for _, cells in below[:SAMPLE_ROWS] if len(cells) == len(top) and cells != top]
+    fresh = [cell for column, cell in enumerate(top) if all(cells[column] != cell for cells in others)]
+    is_named = any(key_of(cell) in expected for cell in top)
+    return not is_named and len(fresh) < len(top) and all(len(cell.split()) > NAME_WORDS for cell in fresh)
+
+
+def _rows_below(top: Row, rows: list[Row], width: int, is_sample: Callable[[Row], bool]) -> list[Row]:
+    """Return the rows below the first one of the table, without drawn lines and true comments."""
     return [
         (line, cells)
         for line, cells in rows
-        if line > top[0] and not (is_rule(cells) or _is_remark(cells, width))
+        if line > top[0] and not is_rule(cells) and (not _is_remark(cells, width) or is_sample((line, cells)))
     ]
 
 

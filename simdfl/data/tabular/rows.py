@@ -13,6 +13,8 @@ SAMPLE_ROWS = 200
 SNIFFED_CHARACTERS = 100_000
 OPAQUE = re.compile(r'(?m)(?:^|(?<=[\t;|, ]))(?:"(?:[^"]++|"")*+"|\[[^][\n]*\]|[^\s;|,]{40,})')
 """What says nothing of the separator: a quoted cell, a list, or a long word, which takes CleverCSV very long."""
+CUT_CELL = re.compile(r'(?m)(?:^|(?<=[\t;|, ]))"[^"]*+(?:""[^"]*+)*+\Z')
+"""A quoted cell within which the sniffed characters end."""
 DECIMAL_COMMA = re.compile(r"(?<![^\s;|])[-+]?\d+,\d+(?![^\s;|])")
 SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[ \t]*\n')
 LINE = re.compile(r"[^\n]*\n|[^\n]+")
@@ -69,7 +71,11 @@ def find_separator(text: str) -> str:
     """
     from clevercsv import Detector
 
-    beginning = re.sub("[ \0]+", " ", OPAQUE.sub("x", text[:SNIFFED_CHARACTERS])).split("\n")
+    sample = OPAQUE.sub("x", text[:SNIFFED_CHARACTERS])
+    if len(text) > SNIFFED_CHARACTERS:  # the last row is not whole
+        sample = CUT_CELL.sub("x", sample)
+        sample = sample.rpartition("\n")[0] or sample
+    beginning = re.sub("[ \0]+", " ", sample).split("\n")
     lines = [line.strip(" ") for line in beginning if line.strip() and not line.startswith(COMMENTS)][
         :SAMPLE_ROWS
     ]

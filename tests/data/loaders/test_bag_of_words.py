@@ -23,6 +23,10 @@ TABLE = reviews()
 TEXTS, LABELS = TABLE["text"].tolist(), TABLE["label"].tolist()
 NUMBERS = np.arange(len(TABLE))
 NAMES = [f"Miss Ann Smith{number}" for number in NUMBERS]
+ADDRESSES = [f"{number} Main Street, West Springfield, IL" for number in NUMBERS]
+BODY = TABLE.rename(columns={"text": "body"})
+MEASURED = reviews(a=np.sin(NUMBERS)).drop(columns="text")
+RARE_NOTES = TABLE["text"].where(NUMBERS % 7 == 0)
 
 
 def learning_of(data, changes=None, **params):
@@ -76,6 +80,10 @@ FORMS = {
     "tuples": lambda at: (tuple(TEXTS), tuple(LABELS)),
     "samples": lambda at: list(zip(TEXTS, LABELS)),
     "series": lambda at: (TABLE["text"], TABLE["label"]),
+    "one column": lambda at: (TABLE[["text"]], TABLE["label"]),
+    "tsv without a header": lambda at: saved(
+        at / "a.tsv", lambda path: TABLE[["label", "text"]].to_csv(path, sep="\t", header=False, index=False)
+    ),
     "arrays": lambda at: (np.array(TEXTS), np.array(LABELS)),
     "four lists": lambda at: (TEXTS[:150], LABELS[:150], TEXTS[150:], LABELS[150:]),
     "sites": lambda at: {site: (TEXTS[k::3], LABELS[k::3]) for k, site in enumerate(["bern", "chur", "sion"])},
@@ -95,7 +103,7 @@ def test_every_form_gives_the_same_samples_and_defaults(form, tmp_path):
 def test_columns_of_texts_are_joined_after_the_other_features():
     title = [None, *(f"What I think of number {number}" for number in NUMBERS[1:])]
     table = reviews(title=title, stars=NUMBERS % 5 / 2, name=NAMES)
-    data = read(learning_of(table, test=table, scale="none"))
+    data = read(learning_of(table, test=table, scale="none", features=["stars", "text", "title"]))
     assert data.feature_names == ("stars", "text", "title")
     assert np.array_equal(data.x_train[:3, :1].ravel(), [0, 0.5, 1])
     assert np.array_equal(data.x_train[:2][:, 1:], hashed([TEXTS[0], f"{TEXTS[1]} {title[1]}"])[:])
@@ -113,12 +121,29 @@ def test_columns_of_texts_are_joined_after_the_other_features():
         (reviews(), {"categorical": "text"}, False),
         (reviews(size=NUMBERS % 5), {"ignore": "text"}, False),
         (reviews(tokens=[[number, 1] for number in NUMBERS]), {}, False),
+        (MEASURED.assign(address=ADDRESSES), {}, False),
+        (MEASURED.assign(address=ADDRESSES), {"features": ["a", "address"]}, True),
+        (MEASURED.assign(comment=RARE_NOTES), {}, False),
+        (MEASURED.assign(text=[f"[{number}.5, 3.40, 70 80 82]" for number in NUMBERS]), {}, False),
+        (BODY.assign(id=NUMBERS, name=NAMES, language="en"), {}, True),
+        (BODY.assign(user=NUMBERS % 7), {}, True),
+        (BODY.assign(source=["web", "app", "mail"] * 64, day=NUMBERS.astype("datetime64[D]")), {}, True),
+        (BODY.assign(source=["web", "app", "mail"] * 64, colour=["red", "blue"] * 96), {}, False),
+        (TABLE.astype("category"), {}, True),
     ],
 )
 def test_sentences_are_told_from_names_codes_and_categories(table, params, is_text):
     learning = learning_of(table, **params)
     assert isinstance(read(learning).x_train, SparseRows) == is_text
     assert learning.model.name == ("logistic" if is_text else "mlp")
+
+
+@pytest.mark.parametrize("cells", [ADDRESSES, RARE_NOTES])
+def test_sentences_beside_numbers_are_left_out_with_the_cure(cells):
+    learning = learning_of(MEASURED.assign(notes=cells))
+    with collecting() as notices:
+        assert load_samples(learning, 4, Rng(0), True, ()).input_shape == (1,)
+    assert any("left out: 'notes'; params.features" in notice for notice in notices)
 
 
 def test_names_of_files_are_no_texts():

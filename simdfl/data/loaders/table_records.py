@@ -96,7 +96,7 @@ def make_dataset(
     if cleaning.unifies_spellings:
         frames = spelt_alike(frames, [source.name for source in sources], [*roles.label, *features])
     if cleaning.drops_row_counters:
-        counters = row_counters(frames[: len(trained)], features, chosen)
+        counters = row_counters(frames[: len(trained)], [*features, *texts], chosen)
     _note_further_columns(trained, roles)
     frame = pd.concat(frames, keys=range(len(sources)))
     has_label = _has_label(frame, roles.label, sources, classes and cleaning.drops_ignored_labels)

@@ -148,7 +148,7 @@ def _to_examine(grid: Grid, header: list[str], last_of_head: int) -> np.ndarray:
 
 
 def _begin_with_words(rows: list[Row]) -> bool:
-    """Return whether the first column holds texts; in one of numbers, ``# 1.5`` is a row that is commented out."""
+    """Return whether the first column holds texts; in one of numbers, ``# 1.5`` is a row commented out."""
     firsts = [cells[0] for _, cells in rows if not is_comment(cells) and not is_missing(cells[0])]
     return 2 * sum(map(is_quantity, firsts)) <= len(firsts)
 

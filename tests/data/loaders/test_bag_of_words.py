@@ -74,6 +74,7 @@ FORMS = {
     "parquet": lambda at: saved(at / "a.parquet", TABLE.to_parquet),
     "frame": lambda at: TABLE,
     "frame with a counter": lambda at: TABLE.assign(id=NUMBERS),
+    "frame with another counter": lambda at: TABLE.assign(serial=NUMBERS),
     "frames": lambda at: {"train": TABLE[:150], "test": TABLE[150:]},
     "columns": lambda at: {"text": TEXTS, "label": LABELS},
     "lists": lambda at: (TEXTS, LABELS),

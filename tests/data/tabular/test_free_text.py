@@ -61,3 +61,8 @@ def test_a_numbered_label_names_the_cure_for_a_missing_header():
         source = read_separated(b"ham\tOk\nspam\tWin a prize\nham\tSee you\n", "a.tsv", ROLES, {})
     with pytest.raises(UserError, match=r"params\.header: false"):
         source.column("0", "label")
+
+
+def test_a_quoted_cell_is_no_comment_although_its_row_lacks_a_label():
+    source = read_separated(b'text,label\na b,0\n"# c d",\n# e f,\ng h,1\n', "a.csv", ROLES, {})
+    assert source.frame["text"].tolist() == ["a b", "# c d", "g h"]

@@ -42,7 +42,7 @@ CHOICES = {"recovered": 0, "left out and fined": B, "left out": B}
 BYZANTINE = frozenset(range(B))
 STAGE = f"""
 name: beacon_bias_figure
-protocol: {{steps: {STEPS}, validators: 1}}
+protocol: {{steps: {STEPS}, verification: sampled, validators: 1}}
 peers: {{count: {N}}}
 topology: {{name: random_regular, params: {{degree: 4}}}}
 adversaries: [{{name: bias_beacon, count: {B}, params: {{scale: 1}}}}]

@@ -34,8 +34,9 @@ def alone_s(result):
         pytest.param({"protocol.name": "secure_aggregation"}, 8, marks=pytest.mark.extended),
         pytest.param({"protocol.name": "committee"}, 4, marks=pytest.mark.extended),
         pytest.param({"protocol.name": "btard"}, 6, marks=pytest.mark.extended),
-        pytest.param({"protocol.checks": 2}, 6, marks=pytest.mark.extended),
-        pytest.param({"protocol.arithmetic.name": "portable"}, 6, marks=pytest.mark.extended),
+        pytest.param({"protocol.checks": 2}, 8, marks=pytest.mark.extended),
+        pytest.param({"protocol.validators": 2}, 6, marks=pytest.mark.extended),
+        pytest.param({"protocol.arithmetic.name": "portable"}, 8, marks=pytest.mark.extended),
     ],
 )
 def test_one_device_computes_the_included_gradients_in_ordinary_arithmetic_and_checks_nothing(changes, included):

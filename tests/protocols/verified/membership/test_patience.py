@@ -134,7 +134,8 @@ def summary_of(*faults, steps=10):
 
 def test_the_summary_opens_with_skipped_updates_and_names_absent_data():
     run, said = summary_of(("straggler", (0, 1)), ("slow_link", (2, 3)))
-    assert said.startswith(f"{run.figures['skipped_steps']} of 10 updates")
+    skipped = run.figures["skipped_steps"]
+    assert said.startswith(f"{skipped} of {10 + skipped} updates"), "each skipped update is repeated"
     run, said = summary_of(("straggler", (5,)))
     assert said.startswith("The model")
     assert "14.3 % of the honest gradients" in said

@@ -1,18 +1,13 @@
-PYTHON ?= python3
+VERSION := $(shell cat .python-version)
+PYTHON ?= python$(VERSION)
 VENV := .venv
 BIN := $(VENV)/bin
-OLDEST := 3.11
-NEWEST := 3.14
-TORCH := 2.13.0
+TORCH := 2.16.0
+SPECIFICATIONS := 2.20.0
 NVCC := 13.5.79.post1
 TORCH_INDEX ?= https://download.pytorch.org/whl/cpu
 
-version_of = $(shell $(1) -c 'import sys; print("%d.%d" % sys.version_info[:2])')
-ifeq ($(origin PYTHON) $(wildcard $(BIN)/python),command line $(BIN)/python)
-ifneq ($(call version_of,$(PYTHON)),$(call version_of,$(BIN)/python))
-$(error $(VENV) has another Python than $(PYTHON); delete that folder, or name a second one with VENV=)
-endif
-endif
+HAS_VERSION := -c 'import sys; sys.exit("%d.%d" % sys.version_info[:2] != "$(VERSION)")'
 
 PIP := PYTHONWARNINGS=ignore $(BIN)/python -m pip install --quiet --no-compile
 INSTALL := $(PIP) --constraint constraints.txt
@@ -39,18 +34,20 @@ export PYTHONDONTWRITEBYTECODE :=
 .PHONY: demo test extended attacks slow slow-share outside gpu-compiler release-check compare machines real live lint bench docs diagrams constraints clean
 
 # The stamps make both targets idempotent: nothing is installed twice unless the requirements change.
-$(VENV)/.installed: pyproject.toml constraints.txt
-	test -x $(BIN)/python || $(PYTHON) -c 'import sys; sys.exit(0 if (3, 11) <= sys.version_info < (3, 15) else \
-		"simdfl is tested with Python 3.11 to 3.14; name one, as in: make demo PYTHON=python3.13")'
+$(VENV)/.installed: .python-version pyproject.toml constraints.txt
+	@test -x $(BIN)/python || $(PYTHON) $(HAS_VERSION) || { \
+		echo "simdfl needs Python $(VERSION); install it, or name it, as in: make demo PYTHON=/path/to/python"; exit 2; }
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
+	@$(BIN)/python $(HAS_VERSION) || { echo "$(VENV) has another Python than $(VERSION); delete that folder"; exit 2; }
 	$(INSTALL) --upgrade pip
 	$(INSTALL) -e .
 	$(COMPILE)
 	touch $@
 
+# Ethereum's execution specifications ask for coincurve, which has no build for this Python; tests/evm replaces it.
 $(VENV)/.installed-dev: $(VENV)/.installed
-	$(INSTALL) -e ".[dev]"
-	$(INSTALL) -e ".[evm]" || echo "no EVMs for this platform: tests/evm will be skipped"
+	$(INSTALL) -e ".[dev,evm]"
+	$(PIP) --no-deps ethereum-execution==$(SPECIFICATIONS)
 	$(COMPILE)
 	touch $@
 
@@ -64,8 +61,10 @@ $(VENV)/.installed-live: $(VENV)/.installed
 	touch $@
 
 # The CPU build, as the default one brings gigabytes of CUDA on Linux. PyTorch's index is asked if pip's own lack it.
+# The default build serves where neither has one, as on a Mac.
 $(VENV)/.installed-torch: $(VENV)/.installed
-	$(INSTALL) "torch==$(TORCH)+cpu" 2>/dev/null || $(INSTALL) --extra-index-url $(TORCH_INDEX) "torch==$(TORCH)"
+	$(INSTALL) "torch==$(TORCH)+cpu" 2>/dev/null || \
+		$(INSTALL) --extra-index-url $(TORCH_INDEX) "torch==$(TORCH)+cpu" 2>/dev/null || $(INSTALL) "torch==$(TORCH)"
 	$(COMPILE)
 	touch $@
 
@@ -115,17 +114,10 @@ outside:
 	$(MAKE) build/outside/.installed-outside VENV=build/outside
 	build/outside/bin/python -m pytest $(OPTIONS) -m slow --no-skips @tests/outside/tests.txt
 
-# The programs of real runs meet XLA's CUDA compiler, in both pinned versions of JAX; no GPU is needed. Only the first
-# environment has torch, and leaves the programs of its module to the second. simdfl itself chooses the flags.
+# The programs of real runs meet XLA's CUDA compiler; no GPU is needed. simdfl itself chooses the flags.
 gpu-compiler:
-	oldest=$$(.ci/provide python $(OLDEST)) && $(MAKE) VENV=build/compiler-oldest PYTHON="$$oldest" \
-		build/compiler-oldest/.installed-torch build/compiler-oldest/.installed-compiler
-	newest=$$(.ci/provide python $(NEWEST)) && $(MAKE) VENV=build/compiler-newest PYTHON="$$newest" \
-		build/compiler-newest/.installed-compiler
-	for version in oldest newest; do \
-		env -u JAX_PLATFORMS -u XLA_FLAGS build/compiler-$$version/bin/python -m pytest $(OPTIONS) -m slow --no-skips \
-			tests/compiler || exit 1; \
-	done
+	$(MAKE) VENV=build/compiler build/compiler/.installed-torch build/compiler/.installed-compiler
+	env -u JAX_PLATFORMS -u XLA_FLAGS build/compiler/bin/python -m pytest $(OPTIONS) -m slow --no-skips tests/compiler
 
 # What CI rotates or leaves out, and the manual. Started again, it skips the tests that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs $(VENV)/.installed-torch
@@ -133,7 +125,6 @@ release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs $(VENV)/.installed
 	$(BIN)/python -m simdfl.live.requirements
 	$(MAKE) outside OPTIONS="$(OPTIONS) $(RESUME)"
 	$(MAKE) gpu-compiler OPTIONS="$(OPTIONS) $(RESUME)"
-	newest=$$(.ci/provide python $(NEWEST)) && $(MAKE) test VENV=build/newest PYTHON="$$newest" OPTIONS="$(OPTIONS) $(RESUME)"
 	$(PYTEST) -n 2 -m extended $(RESUME) tests/scenario/test_scenario_every_key.py
 	$(call slow_tier,$(RESUME))
 	$(MAKE) docs
@@ -176,12 +167,12 @@ docs: $(VENV)/.installed-docs $(VENV)/.installed-torch
 diagrams:
 	$(PYTHON) docs/diagrams/draw.py
 
-# The newest versions that pyproject.toml allows, for every Python and platform. Run .ci/run before you commit them.
+# The newest versions that pyproject.toml allows, for every platform. Run .ci/run before you commit them.
 constraints:
 	$(PYTHON) -m venv build/uv
 	build/uv/bin/python -m pip install --quiet --upgrade uv
 	echo "tokenizers<0.24 # as transformers needs, in the extra peers" > build/uv/bounds.txt
-	build/uv/bin/uv pip compile pyproject.toml --quiet --upgrade --universal --python-version 3.11 --no-annotate \
+	build/uv/bin/uv pip compile pyproject.toml --quiet --upgrade --universal --python-version $(VERSION) --no-annotate \
 		--constraint build/uv/bounds.txt \
 		--extra dev --extra docs --extra evm --custom-compile-command "make constraints" --output-file constraints.txt
 

@@ -70,7 +70,7 @@ class BlockSpam(Byzantine):
         self.calls = calls
         self.call_bytes = call_bytes
 
-    def acts_freely(self, powers: Powers) -> Generator[Any, Any, None]:
+    def acts_freely(self, powers: Powers) -> Generator[Any, Any]:
         """Send junk whenever a step opens: empty fraud proofs, which revert and pay for their calldata."""
         junk: tuple[Any, ...] = (0, powers.index, b"\x01" * self.call_bytes, b"", [])
         while True:

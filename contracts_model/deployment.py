@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, Self
 
 from contracts_model.abi import AbiError, as_decoded, decode, decode_known, encode
 from contracts_model.gas import TX_BASE_GAS, Meter, computing_gas, intrinsic_and_floor_gas
@@ -17,7 +17,6 @@ from contracts_model.terms import Terms
 from contracts_model.treasury import VAULT, Treasury
 
 SELECTOR_BYTES = 4
-D = TypeVar("D", bound="Deployment")
 
 
 @dataclass(frozen=True)
@@ -112,7 +111,7 @@ class Deployment:
         """Make the contracts beside the treasury."""
         return ()
 
-    def copy(self: D) -> D:
+    def copy(self) -> Self:
         """Return an independent deployment in the same state."""
         made = replace(self)
         for name, slots in self.machine.storage.items():

@@ -12,7 +12,7 @@ import operator
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 from contracts_model.abi import ADDRESS_BYTES, parameter_types
 from contracts_model.gas import (
@@ -30,8 +30,6 @@ from contracts_model.merkle import climb
 from contracts_model.storage import WORD_BITS, Machine, PeerSet, PeerSets, Variable
 from contracts_model.storage import Mapping as Slots
 from contracts_model.terms import Terms
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 SIGNATURE_BYTES = 65
 WORD_BYTES = 32
@@ -138,19 +136,19 @@ class Context:
         return self.host.recover_signer(digest, signature)
 
 
-def external(function: F) -> F:
+def external[F: Callable[..., Any]](function: F) -> F:
     """Mark a method as part of the contract's interface and record its ABI types."""
     function.abi_types = parameter_types(function)  # type: ignore[attr-defined]
     return function
 
 
-def payable(function: F) -> F:
+def payable[F: Callable[..., Any]](function: F) -> F:
     """Mark an external method that accepts value; all others revert when value is sent."""
     function.is_payable = True  # type: ignore[attr-defined]
     return external(function)
 
 
-def linked(function: F) -> F:
+def linked[F: Callable[..., Any]](function: F) -> F:
     """Mark a method that the other contracts of a deployment, and nobody else, call.
 
     That is a message call of its own; within the contract it is a jump.

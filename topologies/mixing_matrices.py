@@ -81,7 +81,7 @@ def _matrices(given: Any, name: str) -> list[Matrix]:
         return [found for step, one in enumerate(items) for found in _matrices(one, f"matrix {step}")]
     try:
         values = np.asarray(given.toarray() if hasattr(given, "toarray") else given, dtype=float)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise TopologyError(f"{name} is no matrix of numbers; {FORMS}") from None
     is_square = values.ndim in (2, 3) and values.shape[-1] == values.shape[-2] and values.size > 0
     require(is_square, f"{name} has the shape {values.shape}; {FORMS}")
@@ -107,7 +107,7 @@ def _numbers_in(content: Any, name: str) -> np.ndarray:
     """Return JSON as an array, so that no text in it is taken for the name of another file."""
     try:
         return np.array(content, dtype=float)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise TopologyError(f"{name} is no matrix of numbers; {FORMS}") from None
 
 

@@ -123,7 +123,7 @@ def report_weights(weights: Any) -> None:
         return
     try:
         numbers = np.array(weights, dtype=np.float64)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         numbers = np.array(np.nan)
     if numbers.ndim not in (1, 2) or not numbers.size or not np.isfinite(numbers).all():
         raise UserError(

@@ -109,7 +109,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         raise Unusable("the certificate lists weaknesses that no audit reports")
     try:
         sentences = reach_of(statement) + lies_of(statement) + quality_of(statement) + premises(statement)
-    except (ArithmeticError, LookupError, TypeError, ValueError):
+    except ArithmeticError, LookupError, TypeError, ValueError:
         sentences = []
     if not sentences or max(map(len, sentences)) > LONGEST:
         raise Unusable("the certificate has a figure that is missing, not a number, or too large")

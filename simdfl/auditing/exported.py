@@ -82,7 +82,7 @@ def compare_export(
     statement = _read_json(folder, STATEMENT)
     try:
         named = statement["predicate"]["runDetails"]["metadata"]["invocationId"]
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         named = None
     same = named == head and statement.get("subject") == subjects(folder, expected.files)
     findings.require(

@@ -195,7 +195,7 @@ class Blockchain(Actor):
         try:
             signer = recover(self.signing_digest(transaction), transaction.signature)
             encoded = self.job.calldata(transaction.call)
-        except (CryptoError, OverflowError, Revert, ValueError):
+        except CryptoError, OverflowError, Revert, ValueError:
             return False
         calldata_gas = max(intrinsic_and_floor_gas(transaction.calldata))
         within = calldata_gas <= transaction.gas_limit <= self.profile.tx_gas_cap

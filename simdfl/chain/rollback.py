@@ -8,13 +8,11 @@ step that begins with it.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from contracts_model import Event, Finding, Terms
 from contracts_model.court import NO_VERDICT, Kind
 from contracts_model.storage import mask_of
-
-State = TypeVar("State")
 
 
 class Marks(NamedTuple):
@@ -79,7 +77,9 @@ class Rollbacks:
         """Return which states are saved during a step that has opened."""
         return self._marks.get(step, Marks())
 
-    def carry(self, step: int, updated: State, saved: Mapping[int, State]) -> tuple[State, dict[int, State]]:
+    def carry[State](
+        self, step: int, updated: State, saved: Mapping[int, State]
+    ) -> tuple[State, dict[int, State]]:
         """Return the current and the saved states of a step, given those with which the step before ended."""
         known = {**saved, step: updated}
         return known[self.targets.get(step, step)], {mark: known[mark] for mark in self.marks(step)}
@@ -258,7 +258,9 @@ class ExactRollbacks(Rollbacks):
 
     # ---- what follows
 
-    def carry(self, step: int, updated: State, saved: Mapping[int, State]) -> tuple[State, dict[int, State]]:
+    def carry[State](
+        self, step: int, updated: State, saved: Mapping[int, State]
+    ) -> tuple[State, dict[int, State]]:
         """Return the current and the saved states of a step; a peer that has synced lacks some of the latter."""
         state = saved[self.targets[step]] if step in self.targets else updated
         known = {**saved, step: state}

@@ -18,12 +18,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from simdfl.crypto.groups.base import Group, Point
 from simdfl.crypto.hashing import digest, sha256
 
-Homomorphism: TypeAlias = Callable[[Sequence[Sequence[int]]], list[list[Point]]]
+type Homomorphism = Callable[[Sequence[Sequence[int]]], list[list[Point]]]
 """From vectors of scalars to vectors of points: many at once cost less than one by one."""
 
 SHORT_CHALLENGE_BYTES = 16
@@ -70,7 +69,7 @@ class Statement:
         return self.group.hash_to_scalars(f"{self.tag}/nonce", seed, self.digest, count=count)
 
 
-Proof: TypeAlias = tuple[int, list[int]]
+type Proof = tuple[int, list[int]]
 """The challenge e, and the responses z: one scalar for each of the witness."""
 
 

@@ -13,11 +13,13 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from btclib_libsecp256k1 import keys, recovery
+
 from simdfl.crypto.hashing import keccak256, xof
-from simdfl.crypto.secp256k1 import ORDER, Key, NativeKey, PythonKey
 from simdfl.support.memo import Memo
 from simdfl.units import SIGNATURE_BYTES
 
+ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 ADDRESS_BYTES = 20
 _DIGEST_BYTES = 32
 _signers = Memo(1 << 14)
@@ -50,9 +52,6 @@ class Keypair:
         if len(self.secret) != 32 or not 0 < int.from_bytes(self.secret, "big") < ORDER:
             raise ValueError("a secp256k1 private key has 32 bytes and lies in 1..order-1")
 
-    def __reduce__(self) -> tuple[type[Keypair], tuple[bytes]]:
-        return Keypair, (self.secret,)  # without the cached native key, which cannot be copied
-
     @classmethod
     def from_seed(cls, seed: bytes) -> Keypair:
         """Derive a key from a 32-byte seed (any seed gives a valid key)."""
@@ -60,13 +59,9 @@ class Keypair:
         return cls((1 + wide % (ORDER - 1)).to_bytes(32, "big"))
 
     @cached_property
-    def _key(self) -> NativeKey | PythonKey:
-        return Key(self.secret)
-
-    @cached_property
     def public_key(self) -> bytes:
         """The uncompressed public key, 65 bytes."""
-        return self._key.public_key()
+        return keys.pubkey_from_prvkey(self.secret, compressed=False)
 
     @cached_property
     def address(self) -> bytes:
@@ -83,7 +78,8 @@ class Keypair:
         """
         if len(digest) != _DIGEST_BYTES:
             raise ValueError(f"sign: a digest has 32 bytes, got {len(digest)}")
-        signature = self._key.sign(digest)
+        r_and_s, v = recovery.sign(digest, self.secret)
+        signature = r_and_s + bytes([v])
         _signers.put((digest, signature), self.address)
         return signature
 
@@ -101,8 +97,10 @@ def recover(digest: bytes, signature: bytes) -> bytes | None:
 
 
 def _recover(digest: bytes, signature: bytes) -> bytes | None:
-    key = Key.recover(digest, signature)
-    return None if key is None else address_of(key)
+    try:
+        return address_of(recovery.recover(digest, signature[:64], signature[64], compressed=False))
+    except ValueError:
+        return None
 
 
 def verify(digest: bytes, signature: bytes, address: bytes) -> bool:

@@ -60,7 +60,7 @@ def _imported(source: bytes) -> set[str]:
     """Return the top-level modules that a source file imports anywhere."""
     try:
         nodes = list(ast.walk(ast.parse(source)))
-    except (SyntaxError, ValueError):  # the run that imports it says where
+    except SyntaxError, ValueError:  # the run that imports it says where
         return set()
     names = [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]
     names += [str(node.module) for node in nodes if isinstance(node, ast.ImportFrom) and not node.level]

@@ -150,7 +150,7 @@ class Workers:
             self._all.add(process)
             try:
                 await asyncio.wait_for(loop.run_in_executor(self._threads, process.receive), START_S)
-            except (EOFError, OSError, TimeoutError):
+            except EOFError, OSError, TimeoutError:
                 self._all.discard(process)
                 process.end()
                 await asyncio.sleep(RETRY_S)
@@ -170,7 +170,7 @@ class Workers:
         work = loop.run_in_executor(self._threads, process.compute, settings, tell_here)
         try:
             await asyncio.wait_for(asyncio.shield(work), LONGEST_S)
-        except (TimeoutError, EOFError, OSError, MemoryError, psutil.Error):
+        except TimeoutError, EOFError, OSError, MemoryError, psutil.Error:
             self._replace(process)
             await asyncio.gather(work, return_exceptions=True)
             tell(line(sorry="This run took too long or too much memory and was ended; try fewer peers or steps."))
@@ -255,7 +255,7 @@ def tell_run(settings: Settings, tell: Any) -> bool:
     except MemoryError:
         tell(line(sorry="This run needed too much memory; try fewer peers or steps."))
         return False
-    except (BrokenPipeError, ConnectionError):
+    except BrokenPipeError, ConnectionError:
         raise
     except Exception:
         traceback.print_exc()

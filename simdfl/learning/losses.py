@@ -144,7 +144,7 @@ def multi_label_metrics(logits: np.ndarray, targets: np.ndarray) -> dict[str, fl
     return {
         "label_accuracy": float(np.mean(said == wanted)),
         "exact_match": float(np.mean((said == wanted).all(axis=1))),
-        "f1": float(2 * np.sum(said & wanted) / max(1, said.sum() + wanted.sum())),
+        "f1": float(2 * np.sum(said & wanted) / max(1, int(said.sum() + wanted.sum()))),
     }
 
 

@@ -31,7 +31,7 @@ def as_data(value: Any) -> Any:
     """
     try:
         return _copy(value, Any, DEEPEST)
-    except (CryptoError, NameError, TypeError, ValueError):
+    except CryptoError, NameError, TypeError, ValueError:
         return None
 
 

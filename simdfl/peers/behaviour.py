@@ -206,7 +206,7 @@ class Behaviour:
 
     # ---- beside the protocol
 
-    def acts_freely(self, powers: Powers) -> Generator[Event, Any, None] | None:
+    def acts_freely(self, powers: Powers) -> Generator[Event, Any] | None:
         """Return a process (a generator) that runs beside the peer's own from the start, or None.
 
         It is an unrestricted adversary, which can observe and act beyond the decisions below. It yields the

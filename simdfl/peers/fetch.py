@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 
 from simdfl.kernel.actor import Life
 from simdfl.peers.ports import Clock
-
-T = TypeVar("T")
 
 
 def backoff(first_s: float, most_s: float = inf) -> Iterator[float]:
@@ -24,7 +22,7 @@ def backoff(first_s: float, most_s: float = inf) -> Iterator[float]:
         first_s = min(2.0 * first_s, most_s)
 
 
-def fetch(
+def fetch[T](
     clock: Clock,
     missing: Callable[[], Sequence[T]],
     ask: Callable[[Sequence[T]], float | None],

@@ -9,7 +9,7 @@ import typing
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import PydanticUserError, TypeAdapter, ValidationError
 
@@ -21,11 +21,10 @@ from simdfl.inputs.typed_values import read_typed, schema_of
 from simdfl.plugins.references import Reference, plain
 from simdfl.plugins.spelling import match
 
-T = TypeVar("T")
 DATA_FILES = ("file", "test_file")
 
 
-def bind(
+def bind[T](
     where: str, factory: Callable[..., T], params: Mapping[str, Any], given: Mapping[str, Any] | None = None
 ) -> T:
     """Call a class or function with a user's parameters, strictly.
@@ -78,7 +77,7 @@ def bind(
         raise UserError(f"{where}: need more memory than this machine has ({error}); use smaller ones") from None
 
 
-def bind_rest(
+def bind_rest[T](
     where: str,
     function: Callable[..., T],
     params: Mapping[str, Any],
@@ -167,7 +166,7 @@ def _constructors(factory: Any) -> Iterator[tuple[Any, int]]:
 def _type_hints(function: Any) -> dict[str, Any]:
     try:
         return typing.get_type_hints(function)
-    except (NameError, TypeError, AttributeError):  # names that exist for a type checker only, or no annotations
+    except NameError, TypeError, AttributeError:  # names that exist for a type checker only, or no annotations
         return {}
 
 

@@ -10,14 +10,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any, Literal, TypeVar, get_args
+from typing import Any, Literal, get_args
 
 from simdfl.errors import UserError
 from simdfl.plugins.registry import find, is_own
 
 Pattern = Literal["all", "server", "neighbours"]
 Payload = Literal["gradients", "parts", "models", "messages"]
-_Class = TypeVar("_Class", bound=type)
 
 # ---- decisions of a Behaviour, grouped by the mechanism that asks for them
 
@@ -348,13 +347,13 @@ OPTIONAL_KEYS = frozenset().union(*(traits.keys for traits in SHIPPED.values()))
 """The scenario keys that a protocol must list in order to use them."""
 
 
-def with_traits_of(name: str) -> Callable[[_Class], _Class]:
+def with_traits_of[Class: type](name: str) -> Callable[[Class], Class]:
     """Return a decorator that gives a ``Node`` the class attributes with which a shipped protocol is registered.
 
     These are ``pattern``, ``is_synchronous`` and ``hides_updates``, as far as the class does not set them itself.
     """
 
-    def decorate(node: _Class) -> _Class:
+    def decorate(node: Class) -> Class:
         for trait in ("pattern", "is_synchronous", "hides_updates"):
             if trait not in vars(node):
                 setattr(node, trait, getattr(SHIPPED[name], trait))

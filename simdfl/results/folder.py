@@ -54,7 +54,7 @@ def _held_by(folder: Path) -> str:
         return "unknown"
     try:
         return str(json.loads((folder / PROVENANCE).read_text(encoding="utf-8")).get("identity", "unknown"))
-    except (AttributeError, OSError, ValueError):
+    except AttributeError, OSError, ValueError:
         return "unknown"
 
 

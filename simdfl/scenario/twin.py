@@ -7,7 +7,6 @@ peers, which belong to the conditions.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
 
 from pydantic import BaseModel
 
@@ -26,8 +25,6 @@ PROTOCOL = "all_reduce"
 MOST_PEERS = 128
 LARGE_MODELS = ("resnet18", "pretrained")
 """With more peers, or with one of these models, a twin takes minutes or hours, and is run only on request."""
-
-AnySection = TypeVar("AnySection", bound=BaseModel)
 
 
 def unverified_twin(scenario: Scenario) -> Scenario:
@@ -112,7 +109,7 @@ def _without_unused(scenario: Scenario, below: str = "") -> Scenario:
     return scenario
 
 
-def _reset(section: AnySection, path: Sequence[str]) -> AnySection:
+def _reset[AnySection: BaseModel](section: AnySection, path: Sequence[str]) -> AnySection:
     """Return a section with the default at a path; a key without a default takes its section along."""
     value = type(section).model_fields[path[0]].get_default(call_default_factory=True)
     inner = getattr(section, path[0])

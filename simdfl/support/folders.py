@@ -79,7 +79,7 @@ def use_compilation_cache() -> None:
     warnings.filterwarnings("ignore", "Error (reading|writing) persistent compilation cache entry")
     if "JAX_COMPILATION_CACHE_DIR" in os.environ:
         return
-    # From Python 3.14 on, JAX compresses its entries otherwise, under the same keys.
+    # How JAX compresses its entries depends on the version of Python, but their keys do not.
     name = f"{processor_kind()}-{sys.implementation.cache_tag}"
     try:
         folder = (make_cache_folder("compiled") if chosen == "on" else Path(chosen)) / name

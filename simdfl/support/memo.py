@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from collections import OrderedDict, deque
 from collections.abc import Callable, Hashable
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 _UNKNOWN = object()
 
 
@@ -23,7 +22,7 @@ class Memo:
         self.computed = 0
         self.served = 0
 
-    def get(self, key: Hashable, compute: Callable[[], T]) -> T:
+    def get[T](self, key: Hashable, compute: Callable[[], T]) -> T:
         """Return the result stored under `key`, computing it at most once while it is remembered.
 
         >>> memo = Memo(2)
@@ -61,7 +60,7 @@ class Shared:
     def __init__(self, capacity: int) -> None:
         self._results: deque[tuple[Any, Any]] = deque(maxlen=capacity)
 
-    def get(self, held: Any, compute: Callable[[], T]) -> T:
+    def get[T](self, held: Any, compute: Callable[[], T]) -> T:
         """Return what was computed for an equal `held`, which nobody may change later, or compute it.
 
         >>> shared = Shared(1)

@@ -8,12 +8,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from pickle import UnpicklingError
-from typing import Any, TypeVar
-
-_Compiled = TypeVar("_Compiled")
+from typing import Any
 
 
-def cached_if_possible(compiled: _Compiled) -> _Compiled:
+def cached_if_possible[Compiled](compiled: Compiled) -> Compiled:
     """Let a function of ``njit`` keep its machine code, as ``cache=True`` does, but without its errors."""
     dispatcher: Any = compiled
     with suppress(RuntimeError, AttributeError):  # no folder is writable, or NUMBA_DISABLE_JIT is set
@@ -23,7 +21,7 @@ def cached_if_possible(compiled: _Compiled) -> _Compiled:
         def load_if_possible(*arguments: Any) -> Any:
             try:
                 return load(*arguments)
-            except (EOFError, UnpicklingError):
+            except EOFError, UnpicklingError:
                 with suppress(OSError):
                     dispatcher._cache.flush()  # an empty index, as saving reads that too
                 return None

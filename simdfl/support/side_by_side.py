@@ -5,12 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
-from typing import TypeVar
 
 from simdfl.support.machine import own_cores
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 THREAD_BYTES = 1 << 21
 """Bytes to work through for each thread: some milliseconds, which pay for starting it."""
@@ -23,7 +19,9 @@ def useful_threads(size_bytes: int) -> int:
     return 1 if size_bytes < 2 * THREAD_BYTES else min(size_bytes // THREAD_BYTES, MOST_THREADS, own_cores())
 
 
-def side_by_side(compute: Callable[[Item], Result], items: Sequence[Item], size_bytes: int) -> list[Result]:
+def side_by_side[Item, Result](
+    compute: Callable[[Item], Result], items: Sequence[Item], size_bytes: int
+) -> list[Result]:
     """Return the results in the order of their items, which have `size_bytes` together. The threads end here.
 
     >>> side_by_side(len, [b"a", b"bc"], 1 << 30)

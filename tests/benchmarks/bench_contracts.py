@@ -1,14 +1,14 @@
 """Contract calls a second: this library against EVMs on the same transactions.
 
 ``python -m tests.benchmarks.bench_contracts [--n N] [--calls N] [--anvil PATH]`` plays honest steps of a job,
-records the calls, and runs the same ones again on each: the Python contracts, revm (through pyrevm), Foundry's
-anvil, py-evm and Ethereum's execution specifications. The slow ones run a part of the calls from the start.
+records the calls, and runs the same ones again on each: the Python contracts, Foundry's anvil (which runs
+revm), py-evm and Ethereum's execution specifications. The slow ones run a part of the calls from the start.
 Verifying proofs is left out everywhere: the contracts ask a verifier that hashes.
 
 anvil is a process of its own: up to 64 transactions (the fastest of 8 to 2,000) go there in one JSON-RPC
 request over a connection that is kept, a block is mined, its receipts come back; all of this is in its time, and
-it hashes blocks and keeps state roots, which nobody else here does. Signatures are checked nowhere. Needs the
-``evm`` extra.
+it hashes blocks and keeps state roots, which nobody else here does. Signatures are checked nowhere. Needs
+what ``make test`` installs.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Any
 
 from contracts_model import Call, Job
 from tests.evm.anvil import HOW_TO_GET, Anvil, find_anvil
-from tests.evm.double import START_S, Double, EelsEvm, Revm, rehearsal_host
+from tests.evm.double import START_S, Double, EelsEvm, rehearsal_host
 from tests.evm.pyevm import PyEvm
 from tests.evm.twins import deploy
 
@@ -30,7 +30,7 @@ class Recorder(Double):
     """A stage that keeps its calls and asks no EVM."""
 
     def __init__(self, n: int, steps: int) -> None:
-        super().__init__(Revm(), n=n, steps=steps, validators=2, reward_wei=0)
+        super().__init__(EelsEvm(), n=n, steps=steps, validators=2, reward_wei=0)
         self.calls: list[tuple[Call, int]] = []
 
     def call(self, who: Any, where: str, *args: Any, value: int = 0, gas: int = 1 << 24) -> Any:
@@ -108,7 +108,6 @@ def main() -> None:
     options = parser.parse_args()
     stage = record(options.n, options.calls)
     ours = measure("contracts_model", in_python(stage), options.calls)
-    measure("revm by pyrevm (gas not exact)", on_evm(stage, Revm()), options.calls, ours)
     if program := find_anvil(options.anvil):
         with closing(Anvil(program)) as anvil:
             measure("anvil by JSON-RPC, Osaka", on_anvil(stage, anvil), min(5_000, options.calls), ours)

@@ -4,11 +4,9 @@ Models are narrow and shallow where that changes no operation. Ten classes keep 
 """
 
 import os
-import pickle
 import subprocess
 import sys
 from functools import cache
-from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -23,7 +21,6 @@ from tests.compiler.cards import A100, CARDS, GIB, RTX4090, compile_for
 
 pytestmark = pytest.mark.slow
 ON_BOTH_CARDS = pytest.mark.parametrize("card", CARDS.values(), ids=CARDS)
-TORCH_PROGRAMS = Path(__file__).parents[2] / "build" / "compiler-torch-programs.pickle"
 
 
 def images(side, count=64):
@@ -72,23 +69,14 @@ PORTABLES = {
 def ordinary_programs(case):
     """Return the programs of a run whose pieces fit into both cards, so that it is the same on them."""
     if case == "torch":
-        return torch_programs()
+        changes = SERVER | images(16) | model("tests.compiler.modules:pooled")
+        return capture.programs_of(RTX4090, "quick", changes, computes=True)  # a run checks the export
     if case != "pretrained":
         return capture.programs_of(RTX4090, *ORDINARY[case])
     from tests.support.tiny_bases import fine_tuning, write_base
 
     with TemporaryDirectory() as folder:
         return capture.programs_of(RTX4090, fine_tuning(write_base(Path(folder), "llama")), SHORT)
-
-
-def torch_programs():
-    """Return the programs of an exported module; without torch, as the environment with it has left them."""
-    if find_spec("torch"):
-        changes = SERVER | images(16) | model("tests.compiler.modules:pooled")
-        programs = capture.programs_of(RTX4090, "quick", changes, computes=True)  # a run checks the export
-        TORCH_PROGRAMS.write_bytes(pickle.dumps([(one.name, one.exported.serialize()) for one in programs]))
-    stored = pickle.loads(TORCH_PROGRAMS.read_bytes())
-    return [capture.Program(name, False, jax.export.deserialize(raw)) for name, raw in stored]
 
 
 def compile_all(card, programs):

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import copy
 import hashlib
+from contextlib import suppress
+from itertools import product
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from py_ecc.secp256k1 import ecdsa_raw_recover, ecdsa_raw_sign
+from py_ecc.secp256k1 import G, ecdsa_raw_recover, ecdsa_raw_sign
 
 from simdfl.crypto.signatures import ORDER, Keypair, address_of, recover, verify
 
@@ -39,6 +41,18 @@ def test_equal_to_the_reference(seed, digest):
     assert signature == r.to_bytes(32, "big") + s.to_bytes(32, "big") + bytes([v - 27])
     x, y = ecdsa_raw_recover(digest, (v, r, s))
     assert recover(digest, signature) == address_of(b"\x04" + x.to_bytes(32, "big") + y.to_bytes(32, "big"))
+
+
+def test_extreme_signatures_recover_as_in_the_reference():
+    """With r = the generator's x and s = the digest, the key would be the point at infinity."""
+    edges, digest = (0, 1, 5, ORDER - 1, ORDER, ORDER + 2, 2**256 - 1), (1).to_bytes(32)
+    for r, s, v in product((*edges, G[0]), edges, (0, 1)):
+        expected = None
+        if 0 < r < ORDER and 0 < s <= ORDER // 2:
+            with suppress(ValueError):
+                x, y = ecdsa_raw_recover(digest, (v + 27, r, s))
+                expected = address_of(b"\x04" + x.to_bytes(32) + y.to_bytes(32)) if y else None
+        assert recover(digest, r.to_bytes(32) + s.to_bytes(32) + bytes([v])) == expected
 
 
 @settings(deadline=None)

@@ -63,8 +63,6 @@ class Anvil:
         If it does not answer in time.
     """
 
-    has_gas = True
-
     def __init__(self, program: str, hardfork: str = "osaka") -> None:
         self._port = _free_port()
         options = {"port": self._port, "hardfork": hardfork, "timestamp": START_S, "gas-limit": BLOCK_GAS}

@@ -1,4 +1,4 @@
-"""Without the extra `evm`, this folder is reported as skipped, and nothing in it is imported."""
+"""Without Ethereum's execution specifications, this folder is reported as skipped."""
 
 from importlib.util import find_spec
 
@@ -6,5 +6,5 @@ import pytest
 
 
 def pytest_collect_file():
-    if not all(map(find_spec, ("ethereum", "pyrevm"))):
-        pytest.skip("tests/evm needs the extra evm, which has wheels for Python 3.11 and 3.12")
+    if not find_spec("ethereum"):
+        pytest.skip("tests/evm needs Ethereum's execution specifications, which make test installs")

@@ -35,8 +35,6 @@ RICH = 10**30
 class EelsEvm:
     """Ethereum's execution specifications, with exact gas."""
 
-    has_gas = True
-
     def __init__(self) -> None:
         self.chain = eels.Chain(time_s=START_S)
         self.chain.fund(OWNER, RICH)
@@ -64,60 +62,6 @@ class EelsEvm:
 
     def balance(self, account: bytes) -> int:
         return self.chain.balance(account)
-
-
-class Revm:
-    """revm: fast, right in states and logs; its gas is wrong after the first transaction (slots stay warm)."""
-
-    has_gas = False
-
-    def __init__(self) -> None:
-        import pyrevm
-
-        self.evm = pyrevm.EVM(gas_limit=1 << 40, spec_id="PRAGUE")
-        self.evm.set_block_env(pyrevm.BlockEnv(timestamp=START_S))
-        self.fund(OWNER, RICH)
-        self._pyrevm = pyrevm
-
-    def fund(self, account: bytes, wei: int) -> None:
-        self.evm.set_balance(_hex(account), wei)
-
-    def deploy(self, init_code: bytes) -> bytes:
-        return bytes.fromhex(self.evm.deploy(_hex(OWNER), init_code)[2:])
-
-    def send(self, sender: bytes, to: bytes, data: bytes, value: int, time_s: int) -> tuple[bool, str, list, int]:
-        self.evm.set_block_env(self._pyrevm.BlockEnv(timestamp=time_s))
-        try:
-            self.evm.message_call(_hex(sender), _hex(to), calldata=data, value=value, gas=1 << 24)
-        except RuntimeError as error:
-            return False, _reason(str(error)), [], 0
-        logs = [
-            (bytes.fromhex(log.address[2:]), bytes.fromhex(log.topics[0][2:]), bytes(log.data[1]))
-            for log in self.evm.result.logs
-        ]
-        return True, "", logs, 0
-
-    def storage(self, account: bytes, slot: int) -> int:
-        return int(self.evm.storage(_hex(account), slot))
-
-    def balance(self, account: bytes) -> int:
-        return int(self.evm.get_balance(_hex(account)))
-
-
-def _hex(account: bytes) -> str:
-    from eth_utils import to_checksum_address
-
-    return to_checksum_address(account)
-
-
-def _reason(message: str) -> str:
-    """Return the revert's text out of revm's message, which shows the output in hex."""
-    start = message.find("0x08c379a0")
-    if start < 0:
-        return "" if "Revert" in message else message
-    raw = bytes.fromhex(message[start + 10 :].split('"')[0].split(" ")[0].split(",")[0].rstrip(")}"))
-    size = int.from_bytes(raw[32:64], "big")
-    return raw[64 : 64 + size].decode()
 
 
 @cache
@@ -165,8 +109,7 @@ class Double(Stage):
         to, data = self.twins.addresses[contract], self.job.calldata(call)
         success, reason, logs, gas_used = self.evm.send(sender, to, data, value, self.now)
         self._compare(call, outcome, success, reason, logs)
-        if self.evm.has_gas:
-            self.rows.append(Measured(self.job.source_of(call), call, outcome, gas_used))
+        self.rows.append(Measured(self.job.source_of(call), call, outcome, gas_used))
         return outcome
 
     def _compare(self, call: Call, outcome: Outcome, success: bool, reason: str, logs: list) -> None:

@@ -44,7 +44,7 @@ try:
     from ethereum_types.bytes import Bytes, Bytes0, Bytes32
     from ethereum_types.numeric import U64, U256, Uint
 except ImportError:
-    pytest.skip("needs the evm extra: pip install -e '.[evm]'", allow_module_level=True)
+    pytest.skip("needs Ethereum's execution specifications, which make test installs", allow_module_level=True)
 
 interpreter.get_valid_jump_destinations = cache(interpreter.get_valid_jump_destinations)
 """The specifications look for jump destinations anew in every call, most of their time; code does not change."""

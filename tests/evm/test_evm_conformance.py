@@ -1,6 +1,6 @@
 """The contracts in Python and their compiled twins do the same: success, events, storage, balances.
 
-Random plays on revm; the default tests make some thousand calls, the slow one at least 3,000 of every contract.
+The default tests make some thousand calls, the slow one at least 3,000 of every contract.
 """
 
 from __future__ import annotations
@@ -10,14 +10,12 @@ from random import Random
 from typing import Any
 
 import pytest
-from eth_utils import to_checksum_address
-from pyrevm import AccountInfo
 
 from contracts_model import Call, Finding
 from contracts_model.court import Kind
 from contracts_model.rewards import payout_digest
 from tests.evm.anchorage import AnchorDouble, AnchorPlay
-from tests.evm.double import STRANGER, Double, EelsEvm, Revm
+from tests.evm.double import STRANGER, Double, EelsEvm
 from tests.evm.eels import compile_vyper
 from tests.evm.improvise import SETTINGS, Play
 from tests.evm.twins import ANCHORED, NAMES, SOURCES
@@ -33,14 +31,14 @@ REFUSE = bytes.fromhex("5f5ffd")
 
 def play(seed: int, calls: int = CALLS) -> Counter[str]:
     """Play once; any difference raises; return how often each function was called."""
-    stage = Double(Revm(), **SETTINGS[seed % len(SETTINGS)])
+    stage = Double(EelsEvm(), **SETTINGS[seed % len(SETTINGS)])
     Play(stage, Random(seed)).run(calls)
     return Counter(stage.made)
 
 
 def play_anchor(seed: int, calls: int = CALLS) -> Counter[str]:
     """The same for the anchor on a base chain."""
-    stage = AnchorDouble(Revm())
+    stage = AnchorDouble(EelsEvm())
     AnchorPlay(stage, Random(seed)).run(calls)
     return Counter(event.name for event in stage.log) + Counter(stage.made)
 
@@ -52,22 +50,22 @@ def test_jobs_of_all_kinds_run_alike(kind: int) -> None:
 
 @pytest.mark.parametrize("scene", PLAYS)
 def test_pauses_run_alike(scene) -> None:
-    scene(lambda **terms: Double(Revm(), **terms))
+    scene(lambda **terms: Double(EelsEvm(), **terms))
 
 
 @pytest.mark.parametrize("scene", tally_plays.PLAYS)
 def test_tallies_run_alike(scene) -> None:
-    scene(lambda **terms: Double(Revm(), **terms))
+    scene(lambda **terms: Double(EelsEvm(), **terms))
 
 
 @pytest.mark.parametrize("scene", grace_plays.PLAYS)
 def test_graces_run_alike(scene) -> None:
-    scene(lambda **terms: Double(Revm(), **terms))
+    scene(lambda **terms: Double(EelsEvm(), **terms))
 
 
 @pytest.mark.parametrize("scene", repeat_plays.PLAYS)
 def test_repeats_run_alike(scene) -> None:
-    scene(lambda **terms: Double(Revm(), **terms))
+    scene(lambda **terms: Double(EelsEvm(), **terms))
 
 
 def test_anchors_run_alike() -> None:
@@ -97,7 +95,7 @@ def test_every_twin_can_be_deployed(name: str) -> None:
 
 def test_a_difference_is_noticed() -> None:
     """The comparison can fail: one slot changed behind its back on one side is found."""
-    stage = Double(Revm(), n=6).fund()
+    stage = Double(EelsEvm(), n=6).fund()
     stage.register(0)
     stage.job.registry.seated.add(3)
     with pytest.raises(AssertionError):
@@ -108,7 +106,7 @@ def test_a_difference_is_noticed() -> None:
     "findings", [(Finding.GUILTY,), (Finding.NOT_GUILTY,), (Finding.NEITHER, Finding.NOT_GUILTY)]
 )
 def test_a_case_that_waits_for_its_suspect_runs_alike(findings: tuple[Finding, ...]) -> None:
-    stage = Double(Revm(), n=7, shows=True, steps=9).until_step(1)
+    stage = Double(EelsEvm(), n=7, shows=True, steps=9).until_step(1)
     [(validator, suspect, _)] = stage.draws().values()
     stage.attest(validator, Finding.GUILTY)
     judges = [peer for peer in range(7) if peer != suspect]
@@ -125,7 +123,7 @@ def test_a_case_that_waits_for_its_suspect_runs_alike(findings: tuple[Finding, .
 
 @pytest.mark.parametrize(("guilty", "split", "standing"), [(1, 0, "seated"), (2, 0, "out"), (2, 2, "seated")])
 def test_a_case_that_waits_for_judges_runs_alike(guilty: int, split: int, standing: str) -> None:
-    stage = Double(Revm(), n=7, steps=9).until_step(1)
+    stage = Double(EelsEvm(), n=7, steps=9).until_step(1)
     [(validator, suspect, _)] = stage.draws().values()
     stage.attest(validator, Finding.GUILTY)
     findings = [Finding.GUILTY] * guilty + [Finding.NEITHER, Finding.NOT_GUILTY] * split
@@ -139,7 +137,7 @@ def test_a_case_that_waits_for_judges_runs_alike(guilty: int, split: int, standi
 
 
 def test_a_case_that_waits_ends_with_a_tie_alike() -> None:
-    stage = Double(Revm(), n=8, steps=9).until_step(1)
+    stage = Double(EelsEvm(), n=8, steps=9).until_step(1)
     [validator] = stage.draws()
     stage.attest(validator, Finding.GUILTY)
     stage.vote(1, Finding.GUILTY, 0, 1)
@@ -153,7 +151,7 @@ def test_a_case_that_waits_ends_with_a_tie_alike() -> None:
 
 
 def test_a_probation_stands_still_alike() -> None:
-    stage = Double(Revm(), n=7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
+    stage = Double(EelsEvm(), n=7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
     stage.register(6)
     while not (drawn := [draw.validator for draw in stage.draws().values() if draw.suspect == 6]):
         stage.do(6, "ledger.probe", stage.current, bytes([1] * 32))
@@ -163,7 +161,7 @@ def test_a_probation_stands_still_alike() -> None:
 
 
 def test_a_seat_is_kept_alike() -> None:
-    stage = Double(Revm(), n=8, byzantine=2, steps=7, window=2).until_step(0)
+    stage = Double(EelsEvm(), n=8, byzantine=2, steps=7, window=2).until_step(0)
     stage.commit(*stage.awaited[2:])
     stage.deadline()
     stage.until_step(3)
@@ -175,11 +173,11 @@ def test_a_seat_is_kept_alike() -> None:
 
 
 def test_a_job_that_a_kept_secret_ends_runs_alike() -> None:
-    assert len(Double(Revm(), n=9, byzantine=2).until_nobody_recovers(4, 5).events("Fined")) == 2
+    assert len(Double(EelsEvm(), n=9, byzantine=2).until_nobody_recovers(4, 5).events("Fined")) == 2
 
 
 def test_a_job_that_has_shrunk_runs_alike() -> None:
-    stage = Double(Revm(), n=9, byzantine=3, threshold_percent=66, epoch_outputs=2, steps=6)
+    stage = Double(EelsEvm(), n=9, byzantine=3, threshold_percent=66, epoch_outputs=2, steps=6)
     assert len(stage.until_few_are_left(2, 4).until_done().receivers(2)) == 4
 
 
@@ -192,8 +190,7 @@ def let_last_call_pay_a_refuser(stage: Double, refuser: int, caller: int, where:
     call = Call(stage.keys[caller].address, contract, function, arguments)
     before = stage.balance(refuser)
     assert stage.job.execute(call, stage.now, 1 << 24).succeeded
-    account = to_checksum_address(stage.keys[refuser].address)
-    stage.evm.evm.insert_account_info(account, AccountInfo(code=REFUSE))
+    stage.evm.chain.put_code(stage.keys[refuser].address, REFUSE)
     to, calldata = stage.twins.addresses[contract], stage.job.calldata(call)
     success, reason, *_ = stage.evm.send(call.sender, to, calldata, 0, stage.now)
     assert success, reason
@@ -203,7 +200,7 @@ def let_last_call_pay_a_refuser(stage: Double, refuser: int, caller: int, where:
 
 def test_an_accuser_that_takes_no_money_does_not_save_its_accomplice() -> None:
     """Otherwise, the verdict would revert with the payment, and nobody could challenge that gradient again."""
-    stage = Double(Revm(), n=7).until_step(1)
+    stage = Double(EelsEvm(), n=7).until_step(1)
     suspect, accuser, *judges = (peer for peer in range(7) if stage.job.ledger.made_gradient(0, peer))
     stage.do(accuser, "court.accuse", Kind.GRADIENT, 0, suspect)
     stage.vote(1, Finding.GUILTY, *judges[:3])
@@ -224,7 +221,7 @@ def test_who_cannot_take_a_refund_can_vote_all_the_same() -> None:
 
 
 def test_a_contributor_that_takes_no_money_does_not_keep_others_from_theirs() -> None:
-    stage = Double(Revm(), n=7, contribution_percent=50, contribution_every=1).until_step(1)
+    stage = Double(EelsEvm(), n=7, contribution_percent=50, contribution_every=1).until_step(1)
     amounts = [1000] * 7
     for peer in range(4):
         stage.do(peer, "rewards.post", 0, payout_digest(stage.job.host.sha256, 0, amounts))
@@ -233,7 +230,7 @@ def test_a_contributor_that_takes_no_money_does_not_keep_others_from_theirs() ->
 
 @pytest.mark.parametrize("stakers", [0, 2])
 def test_the_books_of_an_anchor_are_closed_alike(stakers: int) -> None:
-    stage = AnchorDouble(Revm()).fund()
+    stage = AnchorDouble(EelsEvm()).fund()
     for peer in range(stakers):
         stage.do(peer, "anchor.register", value=stage.terms.deposit_wei)
     for later_s in (1, 1000):
@@ -246,7 +243,7 @@ def test_the_books_of_an_anchor_are_closed_alike(stakers: int) -> None:
 
 @pytest.mark.parametrize("is_paid", [False, True])
 def test_agreed_contributions_are_kept_from_the_owner_alike(is_paid: bool) -> None:
-    stage = Double(Revm(), n=7, steps=2, contribution_percent=50, contribution_every=1).until_step(1)
+    stage = Double(EelsEvm(), n=7, steps=2, contribution_percent=50, contribution_every=1).until_step(1)
     amounts = [1000] * 7
     for peer in range(4):
         stage.do(peer, "rewards.post", 0, payout_digest(stage.job.host.sha256, 0, amounts))
@@ -259,7 +256,7 @@ def test_agreed_contributions_are_kept_from_the_owner_alike(is_paid: bool) -> No
 
 
 def test_what_an_owner_pays_after_the_last_anchor_goes_back_alike() -> None:
-    stage = AnchorDouble(Revm()).fund()
+    stage = AnchorDouble(EelsEvm()).fund()
     for peer in range(stage.terms.n_peers):
         stage.do(peer, "anchor.register", value=stage.terms.deposit_wei)
     play = AnchorPlay(stage, Random(1))
@@ -271,10 +268,10 @@ def test_what_an_owner_pays_after_the_last_anchor_goes_back_alike() -> None:
 
 
 def test_the_books_are_closed_alike() -> None:
-    nobody_comes = Double(Revm(), n=6).fund()
+    nobody_comes = Double(EelsEvm(), n=6).fund()
     nobody_comes.now = nobody_comes.job.ledger.clock.deadline_s + 4 * nobody_comes.terms.vote_s + 1
     nobody_comes.do(STRANGER, "ledger.close_books")
-    stage = Double(Revm(), n=6, steps=2).until_done()
+    stage = Double(EelsEvm(), n=6, steps=2).until_done()
     stage.now = stage.job.ledger.clock.deadline_s + 1
     stage.do(1, "ledger.withdraw")
     stage.call(0, "ledger.close_books")
@@ -286,7 +283,7 @@ def test_the_books_are_closed_alike() -> None:
 
 @pytest.mark.parametrize("is_late", [False, True])
 def test_commitments_are_late_alike(is_late: bool) -> None:
-    stage = Double(Revm(), n=7, steps=12).until_step(0)
+    stage = Double(EelsEvm(), n=7, steps=12).until_step(0)
     stage.commit(*(peer for peer in stage.awaited if peer != 6))
     stage.now = stage.job.ledger.clock.began_s + stage.terms.commit_s // 2 + is_late
     stage.commit(6)

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from coincurve import PrivateKey
 from eth_abi import encode
 from ethereum.forks.osaka import vm
 from ethereum.forks.osaka.fork import process_transaction
 from ethereum.forks.osaka.transactions import signing_hash_1559
 from ethereum_types.numeric import U256, Uint
 
+from simdfl.crypto.signatures import Keypair
 from tests.evm import eels, opcodes
 
 SOURCE = """
@@ -32,8 +32,8 @@ def store(to: uint256):
     self.value = to
     log Stored(value=to)
 """
-KEY = PrivateKey(b"\x05" * 32)
-SENDER = eels.keccak256(KEY.public_key.format(compressed=False)[1:])[12:]
+KEY = Keypair(b"\x05" * 32)
+SENDER = KEY.address
 
 
 @pytest.fixture(scope="module")
@@ -76,7 +76,7 @@ def test_a_revert_tells_why(stage):
 
 def signed(chain: eels.Chain, to: bytes, data: bytes, gas: int):
     unsigned = chain._transaction(to, data, SENDER, 0, gas)
-    raw = KEY.sign_recoverable(signing_hash_1559(unsigned), hasher=None)
+    raw = KEY.sign(signing_hash_1559(unsigned))
     r, s = (U256(int.from_bytes(raw[at : at + 32], "big")) for at in (0, 32))
     return replace(unsigned, r=r, s=s, y_parity=U256(raw[64]))
 

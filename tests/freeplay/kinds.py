@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from contracts_model.terms import most_byzantine
 from simdfl.scenario import Scenario, loads
@@ -70,7 +69,6 @@ MEMBERS = (
 )
 UNUSUAL = 0.4
 """How often a setting is not the plain one."""
-Choice = TypeVar("Choice")
 
 
 @dataclass(frozen=True)
@@ -86,7 +84,7 @@ class Kind:
     """So many blocks later the calls of every other honest peer come."""
 
 
-def choose(player: Player, setting: str, *choices: Choice) -> Choice:
+def choose[Choice](player: Player, setting: str, *choices: Choice) -> Choice:
     """Return what the tape chooses."""
     tape, rng = player.tape, player.rng
     moment = f"setting: {setting}"

@@ -31,14 +31,19 @@ def test_every_requirement_has_a_pin_within_its_bounds(python):
         assert name in pinned
 
 
+def test_the_makefiles_python_is_the_least_that_the_package_requires():
+    version = (TESTS.parent / ".python-version").read_text().strip()
+    assert (PROJECT["requires-python"], PYTHONS[0]) == (f">={version}", version)
+
+
 def test_no_registry_is_named():
     assert "://" not in (TESTS.parent / "constraints.txt").read_text()
 
 
 @pytest.mark.parametrize(
     ("extra", "name", "broken"),
-    [("cuda", "numba", "0.63.0b1"), *((extra, "jax", "0.12.2") for extra in ("flax", "dev", "docs"))],
+    [("cuda", "numba", "0.63.0b1"), *((extra, "flax", "0.12.12") for extra in ("flax", "dev", "docs"))],
 )
 def test_releases_that_are_known_to_be_broken_are_excluded(extra, name, broken):
-    wanted = required([*PROJECT["dependencies"], f"simdfl[{extra}]"], "3.13")
+    wanted = required([*PROJECT["dependencies"], f"simdfl[{extra}]"], PYTHONS[0])
     assert not all(bounds.contains(broken, prereleases=True) for library, bounds in wanted if library == name)

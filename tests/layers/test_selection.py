@@ -8,15 +8,7 @@ import pytest
 
 from tests.support import selection
 from tests.support.inner_pytest import run_pytest
-from tests.support.selection import (
-    DEPEND_ON_INTERPRETER,
-    INTERPRETER_SHARES,
-    MOST_CASES,
-    SHARES,
-    is_in_interpreter_share,
-    share_of,
-    shared_state,
-)
+from tests.support.selection import MOST_CASES, SHARES, share_of, shared_state
 from tests.support.tiers import TESTS
 
 SUITE = """
@@ -51,19 +43,6 @@ def test_a_share_has_few_seeds_of_one_test_and_each_seed_gets_its_turn():
     shares = [set(share_of(seeds + NAMES, commit)) for commit in COMMITS]
     assert {len(share.intersection(seeds)) for share in shares} == {MOST_CASES}
     assert set().union(*shares) == {*seeds, *NAMES}
-
-
-def test_a_second_python_meets_every_file_in_one_of_its_shares():
-    files = [f"tests/network/{name}.py" for name in NAMES]
-    shares = {tuple(file for file in files if is_in_interpreter_share(file, commit)) for commit in COMMITS}
-    assert len(shares) == INTERPRETER_SHARES
-    assert sorted(file for share in shares for file in share) == files
-
-
-@pytest.mark.parametrize("folder", DEPEND_ON_INTERPRETER)
-def test_what_depends_on_the_interpreter_is_in_every_share(folder):
-    assert (TESTS.parent / folder).is_dir()
-    assert all(is_in_interpreter_share(f"{folder}test_any.py", commit) for commit in COMMITS)
 
 
 @pytest.mark.extended

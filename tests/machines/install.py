@@ -2,8 +2,9 @@
 
     python -m tests.machines.install [arm64] [oldest] [newest]
 
-Everything comes from the package sources that apt and pip are configured with, and goes into `build/machines`, or
-where SIMDFL_MACHINES says. It needs no root and changes nothing else. Each machine takes about 1 GB.
+Everything comes from the package sources that apt and pip are configured with, and from conda-forge. It goes into
+`build/machines`, or where SIMDFL_MACHINES says. It needs no root and changes nothing else.
+Each machine takes about 1 GB.
 """
 
 import os
@@ -30,7 +31,9 @@ class Missing(Exception):
 
 def call(*command, cwd=None):
     if not shutil.which(command[0]):
-        raise Missing(f"{command[0]} is not installed: the arm64 machine is made of Debian's packages")
+        raise Missing(
+            f"{command[0]} is not installed: the arm64 machine is made of packages of Debian and conda-forge"
+        )
     done = subprocess.run([*map(str, command)], cwd=cwd, capture_output=True, text=True)
     if done.returncode:
         reason = (done.stderr.strip().splitlines() or [f"status {done.returncode}"])[-1]
@@ -38,18 +41,9 @@ def call(*command, cwd=None):
     return done.stdout
 
 
-def newest_python():
-    """Return the newest supported Python on the PATH: the newest jax does not install on older ones."""
-    for version in reversed(re.findall(r"Python :: (3\.\d+)", " ".join(PROJECT["classifiers"]))):
-        found = shutil.which(f"python{version}")
-        if found and subprocess.run([found, "-m", "pip", "--version"], capture_output=True).returncode == 0:
-            return found
-    return sys.executable
-
-
-def pip(target, *arguments, python=sys.executable):
+def pip(target, *arguments):
     options = ["--quiet", "--no-compile", "--upgrade", "--only-binary", ":all:", "--target", target]
-    call(python, "-m", "pip", "install", *options, *arguments)
+    call(sys.executable, "-m", "pip", "install", *options, *arguments)
 
 
 def oldest(requirement):
@@ -59,7 +53,7 @@ def oldest(requirement):
 
 
 def install_arm64(folder):
-    """Unpack qemu, Debian's Python for arm64 with its libraries, and the aarch64 wheels."""
+    """Unpack Debian's qemu and C library, conda-forge's Python for arm64, and the aarch64 wheels."""
     for name in ("lists/partial", "debs"):
         (folder / name).mkdir(parents=True, exist_ok=True)
     (folder / "status").touch()
@@ -68,8 +62,7 @@ def install_arm64(folder):
     settings |= {"Dir::Cache": folder, "APT::Architectures": f"{here},arm64", "Acquire::Languages": "none"}
     apt = [f"-o{key}={value}" for key, value in settings.items()]
     subprocess.run(["apt-get", *apt, "update"], capture_output=True)  # sources that are not needed may fail
-    version = re.search(r"Version: (3\.\d+)", call("apt-cache", *apt, "show", "python3:arm64"))[1]
-    wanted = [f"python{version}-minimal:arm64", f"libpython{version}-stdlib:arm64", "libstdc++6:arm64"]
+    wanted = ["libc6:arm64", "libstdc++6:arm64", "zlib1g:arm64"]
     only_needed = [f"--no-{kind}" for kind in ("recommends", "suggests", "conflicts", "breaks", "replaces")]
     needed = call("apt-cache", *apt, "depends", "--recurse", "--no-enhances", *only_needed, *wanted)
     packages = {*wanted, *re.findall(r"^(?:lib|zlib)\S+:arm64$", needed, re.MULTILINE)}
@@ -78,15 +71,18 @@ def install_arm64(folder):
     for package in sorted((folder / "debs").glob("*.deb")):
         call("dpkg", "-x", package, folder / ("qemu" if package.name.startswith("qemu") else "root"))
     shutil.rmtree(folder / "debs")
+    version = (ROOT / ".python-version").read_text().strip()
+    conda = ["--yes", "--no-pyc", "--channel=conda-forge", "--platform=linux-aarch64"]
+    call("micromamba", "create", *conda, "--prefix", folder / "conda", f"python={version}")
     platforms = [f"--platform={name}" for name in WHEELS]
     pip(folder / "site", "--python-version", version, *platforms, *LIBRARIES)
-    (folder / "python").symlink_to(f"root/usr/bin/python{version}")
+    (folder / "python").symlink_to(f"conda/bin/python{version}")
 
 
 def machine(name):
     """Return the command that starts Python on this machine, and its variables; install it on first use."""
     folder = Path(os.environ.get("SIMDFL_MACHINES", ROOT / "build" / "machines")).resolve() / name
-    python = [newest_python() if name == "newest" else sys.executable]
+    python = [sys.executable]
     stamp, wanted = folder / "installed", f"{python} {LIBRARIES} {date.today() if name == 'newest' else ''}"
     if not stamp.exists() or stamp.read_text() != wanted:
         shutil.rmtree(folder, ignore_errors=True)
@@ -94,7 +90,7 @@ def machine(name):
         if name == "arm64":
             install_arm64(folder)
         else:
-            pip(folder / "site", *(map(oldest, LIBRARIES) if name == "oldest" else LIBRARIES), python=python[0])
+            pip(folder / "site", *(map(oldest, LIBRARIES) if name == "oldest" else LIBRARIES))
         stamp.write_text(wanted)
     if name == "arm64":
         qemu = folder / "qemu/usr/bin/qemu-aarch64-static"

@@ -32,7 +32,7 @@ class Board(Contract):
         d: list[Address],
         e: Bytes32,
         f: Uints,
-        g: "list[list[str]]",
+        g: "list[list[str]]",  # noqa: UP037  (users may still quote a type)
     ):
         require((a, b, c, d, e, f, g) == VALUES, "other values")
         self.log(ctx, "Done", step=step, members=list(d), count=np.int64(3))

@@ -14,12 +14,6 @@ import pytest
 SHARES = 16
 MOST_CASES = 4
 """Of one test in one share. Some tests have hundreds of seeds, which would use up the share's time."""
-INTERPRETER_SHARES = 8
-DEPEND_ON_INTERPRETER = tuple(
-    f"tests/{folder}/"
-    for folder in ("api", "commands", "crypto", "digests", "execution", "live", "plugins", "releases", "support")
-)
-"""Their subjects use processes, imports, pickling, argparse, asyncio, or other libraries on each Python."""
 IMPORT = re.compile(rb"^ *(?:from|import) [^(\n]*(?:\([^)]*)?", re.MULTILINE)
 SOURCES = (
     *("simdfl", "adversaries", "topologies", "contracts_model", "scenarios"),
@@ -29,11 +23,6 @@ SOURCES = (
 
 def pytest_addoption(parser):
     parser.addoption("--share", metavar="COMMIT", help=f"run one of {SHARES} shares, chosen by this text")
-    parser.addoption(
-        "--interpreter-share",
-        metavar="COMMIT",
-        help=f"run what depends on the interpreter, and one of {INTERPRETER_SHARES} shares of the other files",
-    )
     parser.addoption("--rotate", metavar="COMMIT", help="try each scenario key in a few protocols, not in all")
     parser.addoption("--no-skips", action="store_true", help="fail the tests that would skip")
     parser.addoption("--slowest-files", metavar="N", type=int, help="print the N files that have taken longest")
@@ -50,14 +39,6 @@ def pytest_configure(config):
         config.pluginmanager.register(NoSkips())
     if count := config.getoption("slowest_files"):
         config.pluginmanager.register(SlowestFiles(count))
-
-
-def pytest_ignore_collect(collection_path, config):
-    commit = config.getoption("interpreter_share")
-    if not commit or not collection_path.match("test_*.py"):
-        return None
-    file = collection_path.relative_to(config.rootpath).as_posix()
-    return None if is_in_interpreter_share(file, commit) else True
 
 
 @pytest.hookimpl(trylast=True)
@@ -96,13 +77,6 @@ def share_of(tests, commit):
         if cases[function] <= MOST_CASES:
             share.append(name)
     return share
-
-
-def is_in_interpreter_share(file, commit):
-    """Return whether a file runs on a second Python. Shares are whole files, to save imports."""
-    if file.startswith(DEPEND_ON_INTERPRETER):
-        return True
-    return number_of(file) % INTERPRETER_SHARES == number_of(commit) % INTERPRETER_SHARES
 
 
 def keep(config, items, kept):

@@ -166,7 +166,7 @@ def checked_abi(abi: Any) -> list[Entry]:
         raise ValueError(
             f"the ABI is nested more than {MOST_ABI_LEVELS} levels deep; give the compiler's own"
         ) from None
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         entries = None
     if not isinstance(entries, list):
         raise ValueError(f"the ABI {abi!r:.40} is not a JSON list; give the compiler's own")

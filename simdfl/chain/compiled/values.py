@@ -139,7 +139,7 @@ def decode(parameters: Sequence[Entry], data: bytes) -> tuple[Any, ...]:
     types = [type_of(parameter).replace("string", "bytes") for parameter in parameters]
     try:
         return tuple(map(_plain, parameters, eth_abi.decode(types, data, strict=False)))
-    except (DecodingError, OverflowError):
+    except DecodingError, OverflowError:
         wanted = ",".join(map(type_of, parameters))
         raise AbiError(f"the data are no ({wanted}); take ABI and bytecode from one compilation") from None
 

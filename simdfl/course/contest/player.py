@@ -140,7 +140,7 @@ class Player:
         try:
             yield
             self._check(with_children=False)
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise self._forfeit("wrote to the referee's pipe") from None
         finally:
             _signal(self._process.pid, signal.SIGSTOP)

@@ -9,12 +9,12 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from functools import cached_property
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, ClassVar
 
 from simdfl.crypto.hashing import xof, xof_series
 from simdfl.errors import CryptoError
 
-Point: TypeAlias = Any
+type Point = Any
 
 SCALAR_BYTES = 32
 _WIDE_BYTES = 48  # 384 bits modulo a 255-bit order: the bias is below 2^-128

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import reduce
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 from llvmlite import ir
@@ -28,7 +28,7 @@ from simdfl.support.numba_cache import cached_if_possible
 PRIME = 0x1A0111EA397FE69A4B1BA7B6434BACD764774B84F38512BF6730D2A0F6B0F6241EABFFFEB153FFFFB9FEFFFFFFFFAAAB
 WORDS = 6
 FORM = 1 << 64 * WORDS
-Number: TypeAlias = Any
+type Number = Any
 """Six words, together less than twice the prime; as arguments of compiled functions they are registers."""
 
 

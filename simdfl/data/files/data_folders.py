@@ -75,7 +75,7 @@ def names_in(file: NamedFile) -> list[str]:
     try:
         with file.open() as opened, zipfile.ZipFile(opened) as archive:
             return list(_members(archive))
-    except (OSError, ValueError, NotImplementedError, zipfile.BadZipFile):
+    except OSError, ValueError, NotImplementedError, zipfile.BadZipFile:
         return []
 
 

@@ -55,7 +55,7 @@ def text_of(record: Record, fields: Sequence[str], place: str) -> str:
         try:
             parts.append(_written(record.get(field)))
             parts[-1].encode()  # JSON can hold half of a surrogate pair
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise UserError(
                 f"{place}: the field {field!r:.40} holds neither Unicode text nor messages with a role and a "
                 "content; mend or remove the record"

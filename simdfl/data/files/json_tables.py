@@ -44,7 +44,7 @@ def read_json_table(raw: bytes, name: str) -> tuple[Any, str]:
         try:
             rows = [dict(zip(value["columns"], row, strict=True)) for row in value["data"]]
             value = dict(zip(value["index"], rows, strict=True)) if "index" in value else rows
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise UserError(f"{name}: its columns, index and data do not fit together; write it again") from None
     if not value:
         raise UserError(f"{name}: is empty; add the rows")
@@ -71,5 +71,5 @@ def _parse(text: str, name: str) -> Any:
         raise UserError(f"{name}:{error.lineno}: is cut short, or is not JSON ({error.msg}); mend it") from None
     except UserError:
         raise
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         raise UserError(f"{name}: is nested too deeply, or has too long a number; mend it") from None

@@ -5,13 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, BinaryIO, TypeVar
+from typing import Any, BinaryIO
 
 from simdfl.data.files.sizes import PARQUET as PARQUET
 from simdfl.data.files.sizes import UNPACKED_BYTES, column_chunks, too_large
 from simdfl.errors import UserError
-
-T = TypeVar("T")
 
 ARROW_FILE, ARROW_STREAM = b"ARROW1\0\0", b"\xff\xff\xff\xff"
 MALFORMED = (LookupError, TypeError, ValueError, AttributeError, RecursionError)
@@ -23,7 +21,7 @@ def is_parquet(raw: bytes) -> bool:
     return raw.startswith(PARQUET) and (raw.endswith(PARQUET) or raw[4:5] == b"\x15" or b"\0" in raw[:1000])
 
 
-def read_parquet(raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
+def read_parquet[T](raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
     """Return what `convert` makes of the Arrow table in a file's bytes; `name` is for messages.
 
     Raises
@@ -47,7 +45,7 @@ def is_arrow(raw: bytes) -> bool:
     return raw.startswith((ARROW_FILE, ARROW_STREAM))
 
 
-def read_arrow(raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
+def read_arrow[T](raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
     """Return what `convert` makes of the table in an Arrow file's bytes; errors are :func:`read_parquet`'s."""
     import pyarrow as pa
 
@@ -140,7 +138,7 @@ def parquet_shape(file: BinaryIO) -> tuple[int, int]:
 
     try:
         metadata = parquet.read_metadata(file)
-    except (pa.ArrowException, OSError, ValueError):
+    except pa.ArrowException, OSError, ValueError:
         return 0, 0
     return metadata.num_rows, metadata.num_columns
 

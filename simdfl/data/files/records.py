@@ -65,7 +65,7 @@ def _record_at(text: str, at: int, place: str) -> tuple[Record, int]:
     except json.JSONDecodeError as error:
         why = error.msg.removesuffix(" at").removesuffix(" starting")
         raise UserError(f"{place}: the record is cut short, or is not JSON ({why}); mend or remove it") from None
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         raise UserError(f"{place}: the record is nested too deeply, or has too long a number; mend it") from None
     if not isinstance(record, dict):
         raise UserError(f'{place}: is no JSON object; write each record as {{"name": value, ...}}')

@@ -11,12 +11,11 @@ import random
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from simdfl.data.libraries.yielded import WHERE, is_pil_image, values_in
 from simdfl.notices import Notice
 
-T = TypeVar("T")
 Place = tuple[str | int, ...]
 """The keys under which a part stands in a data set, such as ``("bern", "test")``."""
 
@@ -53,7 +52,7 @@ def seeded(place: Place) -> Iterator[None]:
         yield
 
 
-def read_seeded(read: Callable[[int | None], T], place: Place) -> tuple[T, tuple[Notice, ...]]:
+def read_seeded[T](read: Callable[[int | None], T], place: Place) -> tuple[T, tuple[Notice, ...]]:
     """Return all that a source yields at its place, and notices if that is random.
 
     `read` returns the first so many samples, or all for None.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from simdfl.data.libraries.global_draws import Place, seeded
 from simdfl.data.libraries.hugging_face import read_stream, read_table, stores_tensors, yields_pil_images
@@ -47,9 +47,6 @@ class Samples:
     def __getitem__(self, index: int) -> Any:
         """Return one sample."""
         return self._items[index]
-
-
-Read = TypeVar("Read", Batches, Samples)
 
 
 def read_once(data: Any, keeps_datasets: bool = False, place: Place = ()) -> Any:
@@ -191,7 +188,7 @@ class SourceSearch:
         return tuple(read) if isinstance(data, tuple) else read
 
 
-def _with_reading(samples: Read, reading: Reading) -> Read:
+def _with_reading[Read: (Batches, Samples)](samples: Read, reading: Reading) -> Read:
     if reading != OF_TORCH:  # the usual one stays out of the scenario's digest
         samples.reading = reading
     return samples

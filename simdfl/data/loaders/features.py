@@ -174,7 +174,7 @@ def holds_dates(column: pd.Series) -> bool:
 def _are_bits(cell: Any) -> bool:
     try:
         numbers = np.asarray(as_nested_lists(cell), float)
-    except (TypeError, ValueError):  # reading the column tells why
+    except TypeError, ValueError:  # reading the column tells why
         return False
     return bool(((numbers == 0) | (numbers == 1)).all())
 
@@ -316,7 +316,7 @@ def stack(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndar
                     if is_image(value)
                     else np.array(as_nested_lists(value), np.float32)
                 )
-        except (OSError, TypeError, ValueError):
+        except OSError, TypeError, ValueError:
             array = np.array(np.nan)
         if not (array.size and np.isfinite(array).all()) or (arrays and array.shape != arrays[0].shape):
             wanted = f" of shape {arrays[0].shape}, as in the first row" if arrays else ""

@@ -35,7 +35,7 @@ def read_json(file: str, where: str, folder: Path) -> tuple[str, Any]:
         return found.name, json.loads(decode(found.read(), found.name))
     except json.JSONDecodeError as error:
         raise UserError(f"{found.name}:{error.lineno}: is not JSON ({error.msg}); mend the file") from None
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         raise UserError(f"{found.name}: is nested too deeply, or has too long a number; mend it") from None
 
 

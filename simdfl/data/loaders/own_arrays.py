@@ -251,7 +251,7 @@ def _read_pair(pair: Sequence[Any], suffix: str, where: str, has_texts: bool) ->
     try:
         with np.errstate(over="ignore"):
             numbers = x.astype(np.float32) if x.dtype.kind in "biufO" else None
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         numbers = None
     if numbers is None:
         raise UserError(f"{must}; a DataFrame that is given whole, with params.label, may have text columns")

@@ -19,15 +19,12 @@ from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from functools import cache
 from importlib import import_module
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import jax
 
 import simdfl
 from simdfl.support import machine
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 CALL_FLOPS = 2e7
 """Operations in one compiled call for each further thread. Between calls, threads queue for the interpreter."""
@@ -72,7 +69,7 @@ class Threads:
         """Return how many threads may compute now at most."""
         return 1 if self.useful == 1 else min(self.useful, self._fitting or self.useful, machine.own_cores())
 
-    def map(self, compute: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
+    def map[Item, Result](self, compute: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
         """Return the items' results in their order. They begin in that order too, so put the longest first.
 
         `compute` must pass the JAX arrays that it is given through :func:`local`.
@@ -87,7 +84,7 @@ class Threads:
         others = items[: len(items) - len(last)]
         return _Work(compute, others).share(min(wanted, len(others), self.count())) + last
 
-    def _measure(self, compute: Callable[[Item], Result], item: Item) -> Result:
+    def _measure[Item, Result](self, compute: Callable[[Item], Result], item: Item) -> Result:
         """Compute one item alone, and note how many fit into memory; the process's peak bounds what one takes."""
         before_bytes = machine.resident_bytes()
         result = compute(item)
@@ -118,7 +115,7 @@ def further_device(number: int) -> jax.Device | None:
     """
     try:
         client = import_module("jaxlib.xla_client").make_cpu_client(asynchronous=True, num_devices=1)
-    except (ImportError, AttributeError, TypeError):  # it is no public interface
+    except ImportError, AttributeError, TypeError:  # it is no public interface
         return None
     return client.devices()[0]
 
@@ -128,18 +125,18 @@ def own_device() -> jax.Device | None:
     return _device.get()
 
 
-def local(arrays: Item) -> Item:
+def local[Item](arrays: Item) -> Item:
     """Return a pytree of views for this thread. A call would refuse committed arrays, and copy the others."""
     device = own_device()
     return arrays if device is None else _moved(arrays, device)
 
 
-def for_any_thread(arrays: Item) -> Item:
+def for_any_thread[Item](arrays: Item) -> Item:
     """Return a pytree that this thread has computed, as if the calling thread had."""
     return arrays if own_device() is None else _moved(arrays, jax.local_devices()[0])
 
 
-def _moved(arrays: Item, device: jax.Device) -> Item:
+def _moved[Item](arrays: Item, device: jax.Device) -> Item:
     return jax.tree.map(lambda x: jax.device_put(x, device) if isinstance(x, jax.Array) else x, arrays)
 
 
@@ -149,7 +146,7 @@ def stop_if_cancelled() -> None:
         raise CancelledError
 
 
-class _Work(Generic[Item, Result]):
+class _Work[Item, Result]:
     """Items that the calling thread and further ones take from a common queue."""
 
     def __init__(self, compute: Callable[[Item], Result], items: Sequence[Item]) -> None:

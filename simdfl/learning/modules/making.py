@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import jax
 import numpy as np
@@ -25,7 +25,6 @@ from simdfl.learning.portable.functions import fixed_formulas
 from simdfl.plugins.registry import bind, parameters_of
 from simdfl.rng import Rng
 
-T = TypeVar("T")
 NNX, LINEN, EQUINOX, TORCH = "flax.nnx", "flax.linen", "equinox", "torch.nn"
 ASKS_FOR_INTEGERS = re.compile(r"integer|Long, Int|long, int")
 """In the frameworks' complaints about real numbers as indices."""
@@ -178,7 +177,7 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
     return replace(model, make_buffers=lambda: adapt(make(0), 0, shape).buffers)
 
 
-def _with_floats_or_integers(use: Callable[[Shape], T], shape: Shape) -> T:
+def _with_floats_or_integers[T](use: Callable[[Shape], T], shape: Shape) -> T:
     """Return what a module gives for real numbers, or for integers if it takes only these, as embeddings do."""
     try:
         return use(shape)

@@ -259,7 +259,7 @@ def _checked(lists: Any, n_peers: int, n_records: int, where: str) -> Partition:
 def _indices(records: Any, peer: int, n_records: int, where: str) -> np.ndarray:
     try:
         indices = np.asarray(sorted(records) if isinstance(records, (set, frozenset)) else records)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         indices = np.asarray(None)
     if indices.size == 0:
         raise UserError(

@@ -94,7 +94,8 @@ def walk(
     jaxpr = closed.jaxpr
     values = dict(zip(jaxpr.invars, operands, strict=True))
     for var, value in zip(jaxpr.constvars, closed.consts, strict=True):
-        values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, var.aval.dtype))
+        shaped: Any = var.aval
+        values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, shaped.dtype))
 
     def read(var: Any) -> Any:
         aval = var.aval

@@ -129,7 +129,7 @@ class Repository:
         look: Callable[..., object] = library("huggingface_hub").try_to_load_from_cache
         try:
             known = look(self.name, TOKENIZER, revision=self.revision)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         return Path(known).parent if isinstance(known, str) else None
 

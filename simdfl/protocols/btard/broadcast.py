@@ -67,7 +67,7 @@ class BtardJob:
         def check() -> bool:
             try:
                 is_right = fingerprint(message.content)[0] == message.digest
-            except (TypeError, ValueError, AttributeError):
+            except TypeError, ValueError, AttributeError:
                 return False
             return is_right and self.messenger.is_authentic(message)
 

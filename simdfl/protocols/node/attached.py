@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Generator, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import numpy as np
 from simpy.events import Event
@@ -12,10 +12,9 @@ from simpy.events import Event
 from simdfl.protocols.node.peer import NodePeer
 
 Wait = Generator[Event, Any, Any]
-T = TypeVar("T")
 
 
-class Readable(Generic[T]):
+class Readable[T]:
     """A property that a subclass's attribute of the same name may hide, so that adding one breaks no protocol."""
 
     def __init__(self, read: Callable[[Any], T]) -> None:

@@ -52,7 +52,7 @@ class ErrorBar:
         answer = self.method(values)
         try:
             low, high = map(float, answer)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise wrong_return(self.method, answer, "the lower and the upper end of an error bar") from None
         return low, high
 

@@ -53,7 +53,7 @@ LIBRARIES = (
     "optax",
     "py-ecc",
     "py-arkworks-bls12381",
-    "coincurve",
+    "btclib-libsecp256k1",
 )
 
 

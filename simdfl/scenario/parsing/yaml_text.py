@@ -112,7 +112,7 @@ def compose(text: str) -> yaml.Node | None:
     loader = ScenarioLoader(text)
     try:
         return loader.get_single_node()
-    except (ValueError, OverflowError):  # PyYAML lets these escape, from "\UFFFFFFFF" for instance
+    except ValueError, OverflowError:  # PyYAML lets these escape, from "\UFFFFFFFF" for instance
         sentence = "a number or an escape here is too large; correct it"
         raise NotInDialectError(sentence, loader.line + 1) from None
     finally:

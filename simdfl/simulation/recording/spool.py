@@ -8,17 +8,16 @@ import tempfile
 import weakref
 from collections.abc import Iterable, Sequence
 from multiprocessing import reduction
-from typing import IO, Any, TypeVar, overload
+from typing import IO, Any, overload
 
 from simdfl.errors import UserError
 from simdfl.support.folders import cache_folder, make_cache_folder
 
-T = TypeVar("T")
 MEMORY_BYTES = 2**24
 """Entries stay in memory until they take this much; later ones go to the disk."""
 
 
-class Spool(Sequence[T]):
+class Spool[T](Sequence[T]):
     """A list to which entries are only appended.
 
     Its file has no name, so the system removes it however the process ends. A worker process hands over the open

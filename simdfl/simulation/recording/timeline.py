@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from heapq import heappop, heappush
 from math import isinf
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from simdfl.chain.block import Block
 from simdfl.chain.blockchain import Blockchain
@@ -24,7 +24,6 @@ from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import Copy
 from simdfl.peers.peer import Peer
 
-T = TypeVar("T")
 SAMPLE_S = 0.05
 """Minimum simulated time between two samples of a counter."""
 MOST_SAMPLES = 20_000
@@ -32,7 +31,7 @@ MOST_COPIES = 5_000
 """Of each class of bytes."""
 
 
-class Thinned(Generic[T]):
+class Thinned[T]:
     """At most `most` items of a sequence, evenly spread over it.
 
     >>> thinned = Thinned(4)

@@ -72,7 +72,7 @@ class Forger(Byzantine):
 
     TOPICS = ("COMMIT", "PART", "AGGREGATE", "VALUE", "RECEIVED", "TOSS", "REVEAL", "REPORT", "ACCUSE")
 
-    def acts_freely(self, powers: Powers) -> Generator[Event, Any, None]:
+    def acts_freely(self, powers: Powers) -> Generator[Event, Any]:
         everybody = range(self.coalition.n_peers)
         stolen: dict[int, Any] = {}
         for step in range(4):

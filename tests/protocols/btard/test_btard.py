@@ -306,7 +306,7 @@ def test_malformed_parts_and_reports_stop_nobody(content: Any, monkeypatch: pyte
     table. Without the defence, the run stopped with an error.
     """
 
-    def send_nonsense(self: Byzantine, powers: Powers) -> Generator[Any, Any, None]:
+    def send_nonsense(self: Byzantine, powers: Powers) -> Generator[Any, Any]:
         yield powers.sleep(0.0)
         for topic in ("PART", "VALUE 8", "REPORT 8", "OPENED 8"):
             powers.send(range(8), topic, 1, content, digest=bytes(32), signature=bytes(65), size_bytes=10**4)

@@ -7,7 +7,7 @@ has rounds of large messages, which ``tests/real`` measures; no constant is fitt
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 from statistics import median
 
@@ -45,7 +45,7 @@ class Exchange:
     loss: float = 0.0
     socket_buffer_mb: int = 4
     connections: int = 1
-    median_s: float = float("nan")
+    median_s: float = field(default=float("nan"), compare=False)
 
     @property
     def tolerance(self) -> float:

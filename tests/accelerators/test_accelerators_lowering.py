@@ -57,7 +57,7 @@ def compiled_programs():
         (module, name, value)
         for module in map(import_module, names)
         for name, value in vars(module).items()
-        if isinstance(value, jax.stages.Wrapped)
+        if isinstance(value, jax.stages.Wrapped | kernels.AuditedKernel)
     ]
 
 

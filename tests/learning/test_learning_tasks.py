@@ -152,7 +152,7 @@ def test_every_protocol_trains_a_module_with_batchnorm_on_real_targets(protocol)
 
     changes = settings(REAL, loss={"name": "squared_error"}, model={"name": network, "params": {}})
     changes |= {"protocol": {"name": protocol, "steps": 12}, "learning.optimiser.learning_rate": 0.1}
-    if protocol == "fedbuff":  # with stale updates, momentum oscillates at this rate
+    if protocol in ("fedbuff", "committee"):  # momentum oscillates at this rate, with stale or few updates
         changes |= {"learning.optimiser.name": "sgd", "protocol.steps": 24}
     run = simdfl.simulate(SMALL | {"learning": {"batch_size": 16}, "peers": {"count": 6}}, changes)
     assert run.removals.empty

@@ -177,6 +177,10 @@ TRIALS = {
     "peers.table": Trial({"speed": [1, 2, 3, 4, 5, 0.01]}),
     **group("adversaries", "sign_flip", "scale", 2),
     **group("faults", "straggler", "factor", 2e4),
+    "faults.0.peers": [  # so slow that a server waits for it, and not for the most distant peer
+        Trial([4], {"faults": [{"name": "straggler", "peers": [1], "params": {"factor": factor}}]}, protocols)
+        for factor, protocols in ((1e8, all_but("async_gossip")), (1e4, ("async_gossip",)))
+    ],
     **{
         f"faults.0.{key}": [
             Trial(

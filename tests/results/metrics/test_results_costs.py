@@ -52,7 +52,7 @@ def test_each_step_has_the_totals_of_the_peers_that_stay_honest(protocol, networ
 
     monkeypatch.setattr(Observer, "__call__", add_up)
     steps = world.run().steps
-    assert len(steps) == 4
+    assert len(steps) == (8 if protocol == "verified" else 4), "a verified job repeats its undone steps"
     for row in steps:
         counted = row["sent_bytes"], row["busy_s"], row["gas"]
         assert counted == pytest.approx(expected[row["step"], row["finished_s"]])

@@ -22,6 +22,7 @@ def _scaled(x: Any, factor: float) -> Any:
 
 
 def _clamp(x: Array, low: Any = None, high: Any = None) -> Array:
+    """Pass the gradient at the bounds, as torch 2.13 does and 2.16 does not: stored runs depend on it."""
     x = x if low is None else jnp.where(x < low, low, x)
     return x if high is None else jnp.where(x > high, high, x)
 

@@ -203,7 +203,7 @@ def test_a_compiled_module_computes_what_the_plain_one_does(how, passes):
 @pytest.mark.parametrize("wrap", [lambda make: make(), lambda make: make])
 def test_torchscript_is_refused_by_name(wrap):
     with pytest.raises(UserError, match=r"before torch\.jit"):
-        task(wrap(lambda: torch.jit.script(nn.Linear(4, 2))), (X, Y))
+        task(wrap(lambda: nn.Sequential(nn.Linear(4, 2), torch.jit.ScriptModule())), (X, Y))
 
 
 class Builder:

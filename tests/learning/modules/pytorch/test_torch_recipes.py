@@ -424,9 +424,6 @@ def read(model, weights):
 
 CHECKPOINTS = {
     "state_dict": lambda module, file: torch.save(module.state_dict(), file),
-    "older format": lambda module, file: torch.save(
-        module.state_dict(), file, _use_new_zipfile_serialization=False
-    ),
     "bfloat16": lambda module, file: torch.save(copy.deepcopy(module).bfloat16().state_dict(), file),
     "parameters": lambda module, file: torch.save(list(module.parameters()), file),
     "DataParallel": lambda module, file: torch.save(nn.DataParallel(module).state_dict(), file),
@@ -447,6 +444,13 @@ def test_a_checkpoint_gives_the_modules_weights(form, normed, tmp_path):
         with given.open("wb") as file:
             CHECKPOINTS[form](module, file)
     assert read(model, given).tolist() == nn.utils.parameters_to_vector(module.parameters()).tolist()
+
+
+def test_a_checkpoint_that_torch_cannot_load_safely_is_refused(normed, tmp_path):
+    module, model = normed
+    torch.save(module.state_dict(), tmp_path / "old.pt", _use_new_zipfile_serialization=False)
+    with pytest.raises(UserError, match=r"could run code; write it with torch\.save"):
+        read(model, tmp_path / "old.pt")
 
 
 def test_a_checkpoint_in_python_is_read_like_its_file(normed):

@@ -81,7 +81,7 @@ def elementwise():
         "tanh gelu": lambda x: F.gelu(x, approximate="tanh"),
         "steep softplus": lambda x: F.softplus(x, 3, 2),
         "slope": lambda x: F.leaky_relu(x, 0.3),
-        "clamp": lambda x: x.clamp(-1, 1) + 2 * x.clamp(min=0) + 4 * x.clamp(max=0.5),
+        "clamp": lambda x: x.clamp(-1.1, 0.9) + 2 * x.clamp(min=0.1) + 4 * x.clamp(max=0.6),
         "extremes": lambda x: torch.maximum(x, x * x) + 2 * torch.minimum(x, -x),
         "comparisons": lambda x: torch.stack([x == 1, x != 1, x < 1, x <= 1, x > 1, x >= 1, x > x * x]) * x,
         "bitwise": lambda x: torch.where(~(x > 2) & (x > 0) | (x < -2), x, 2 * x),
@@ -140,6 +140,7 @@ def shapes():
         "assigned slice": Case(ROWS, lambda x: assigned(x, np.s_[:, 1::2], x[0, :3].exp())),
         "assigned row": Case(ROWS, lambda x: assigned(x, 1, x[0].exp())),
         "assigned mask": Case(ROWS, lambda x: assigned(assigned(x, x < 0, 0.5), x[:, 0] > 0.6, 2.0)),
+        "assigned masked columns": Case(ROWS, lambda x: assigned(x, np.s_[:, x[0] > 0], 1.0)),
         "assigned columns": Case(ROWS, lambda x: assigned(x, np.s_[:, rows[:2]], x[:, 4:] * 2)),
         "accumulated": Case(ROWS, lambda x: x.index_put((rows,), x[:3].exp(), accumulate=True)),
         "index": Case(SEQUENCES, lambda x: x[rows, :, -rows] + x[:, rows].sum() + x.index_select(2, rows).sum()),
@@ -283,6 +284,12 @@ def test_torch_counts_the_operations_of_the_export(family):
     assert counting.count_flops(module, torch.zeros(1)) == count_flops(jaxpr)
 
 
+def test_a_clamp_passes_the_gradient_at_its_bounds():
+    """Versions of torch disagree there. Stored runs were computed with that of 2.13."""
+    gradient = jax.grad(lambda x: RULES["clamp"](x, -1.0, 1.0).sum())(jnp.arange(-2.0, 3))
+    assert gradient.tolist() == [0, 1, 1, 1, 0]
+
+
 def test_every_rule_has_a_case():
     used = {step.operator for family in FAMILIES for step in exported(family)[1].steps}
     assert used - {PICK} == set(RULES)
@@ -311,7 +318,7 @@ def test_random_operators_have_torchs_distributions_and_independent_draws():
         (layer(IMAGES, nn.MaxPool2d(2, dilation=2)), "with a dilation"),
         (Case(IMAGES, lambda x: F.max_pool2d(x, 2, return_indices=True)[1]), "indices of max pooling"),
         (Case(ROWS, lambda x: x.norm(3)), "a norm of order 3"),
-        (Case(ROWS, lambda x: assigned(x, np.s_[:, x[0] > 0], 1.0)), "assignment by a mask"),
+        (Case(ROWS, lambda x: assigned(x, np.s_[:, x[0] > 0], x[:, :1])), "assignment by a mask"),
         (Case(ROWS, lambda x, table: table(TOKENS), nn.Embedding(5, 2, scale_grad_by_freq=True)), "by_freq"),
         (recurrent(nn.LSTM(4, 3, proj_size=2)), "proj_size"),
         (Case(ROWS, lambda x: x.half() * 3), "float16"),

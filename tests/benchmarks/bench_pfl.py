@@ -1,7 +1,7 @@
 """A round of cross-device FedAvg: wall time, and its ratio to that of Apple's pfl-research.
 
-Run ``python tests/benchmarks/bench_pfl.py [--turns 5]`` after ``pip install pfl torch``, in an environment of its
-own with Python 3.12 or older: pfl excludes the extra ``privacy`` and ``constraints.txt``.
+Run ``python tests/benchmarks/bench_pfl.py [--turns 5]`` in the environment of ``make extended``, after
+``pip install --no-deps --ignore-requires-python pfl prv-accountant``.
 
 Of 1,000 or 5,000 clients with 50 random samples each, 50 make five SGD steps on batches of 10, with a perceptron
 (784, 128, 10). On both sides the set-up and the first rounds are left out, and no measured round is evaluated.

@@ -10,6 +10,7 @@ Each side is one process with all cores; for one core, put ``taskset -c 0`` befo
 
 from __future__ import annotations
 
+import asyncio
 import io
 import os
 import time
@@ -75,6 +76,7 @@ def pfl_on(clients: int, threads: int) -> float:
     from pfl.model.pytorch import PyTorchModel
     from torch import nn
 
+    asyncio.set_event_loop(asyncio.new_event_loop())  # pfl expects one, which Python no longer makes
     torch.set_num_threads(threads)
     ends: list[float] = []
 

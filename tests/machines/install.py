@@ -24,6 +24,9 @@ MACHINES = ("arm64", "oldest", "newest")
 NUMERICAL = ("jax", "jaxlib", "numpy", "scipy", "optax", "numba", "scikit-learn")
 WHEELS = ["manylinux2014_aarch64", *(f"manylinux_2_{minor}_aarch64" for minor in (24, 26, 27, 28))]
 
+CORE = "processor : {}\nCPU implementer : 0x41\nCPU architecture : 8\nCPU part : 0xd0c\n"
+"""A Neoverse N1. qemu would show the host's /proc/cpuinfo, on which XLA's matrix products crash."""
+
 
 class Missing(Exception):
     """Says in one sentence what this machine lacks."""
@@ -71,6 +74,9 @@ def install_arm64(folder):
     for package in sorted((folder / "debs").glob("*.deb")):
         call("dpkg", "-x", package, folder / ("qemu" if package.name.startswith("qemu") else "root"))
     shutil.rmtree(folder / "debs")
+    (folder / "root/proc").mkdir()
+    cores = (CORE.format(number) for number in range(os.cpu_count()))
+    (folder / "root/proc/cpuinfo").write_text("\n".join(cores))
     version = (ROOT / ".python-version").read_text().strip()
     conda = ["--yes", "--no-pyc", "--channel=conda-forge", "--platform=linux-aarch64"]
     call("micromamba", "create", *conda, "--prefix", folder / "conda", f"python={version}")

@@ -85,7 +85,8 @@ def run_scenarios(
                 name: _run_here(name, scenario, checkpoints, show, None if index else on_evaluation)
                 for index, (name, scenario) in enumerate(scenarios.items())
             }
-        return _run_in_workers(scenarios, checkpoints, show, on_evaluation)
+        with _interruptible() as check:
+            return _run_in_workers(scenarios, checkpoints, _checking(check, show), on_evaluation)
 
 
 def prepare(scenarios: Collection[Scenario]) -> None:
@@ -107,12 +108,17 @@ def _run_here(
     name: str, scenario: Scenario, checkpoints: Checkpoints | None, show: Show, callback: Callback | None = None
 ) -> RunResult:
     with _interruptible() as check, asking_here(callback) as ask, bounded_programs(MOST_IN_USERS_PROCESS):
+        return _run_one(name, scenario, checkpoints, _checking(check, show), ask)
 
-        def report(*news: Any) -> None:
-            check()
-            show(*news)
 
-        return _run_one(name, scenario, checkpoints, report, ask)
+def _checking(check: Callable[[], None], show: Show) -> Show:
+    """Return what shows progress, after it has looked for an interrupt that was swallowed."""
+
+    def report(*news: Any) -> None:
+        check()
+        show(*news)
+
+    return report
 
 
 @COPIES.during_run()

@@ -38,6 +38,8 @@ def held(*signals: signal.Signals) -> Iterator[None]:
     finally:
         if _owns_process and len(sys.modules) > known:
             gc.freeze()
-        if collects:
-            gc.enable()
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+        try:  # a collection is overdue, and JAX's callback in it would swallow what the signal raises
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+        finally:
+            if collects:
+                gc.enable()

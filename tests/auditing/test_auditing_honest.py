@@ -288,7 +288,9 @@ HIDING = [
         "learning.optimiser={name: sgd, learning_rate: 0.5, schedule: {name: step, params: {every: 10}}}",
     ),
 ]
-OLDER_CODE, OLDER_PRODUCTS = {"XLA_FLAGS": "--xla_cpu_max_isa=AVX"}, {"ONEDNN_MAX_CPU_ISA": "AVX"}
+OLDER_CODE = {"XLA_FLAGS": "--xla_cpu_max_isa=AVX"}
+OLDER_PRODUCTS = {"XLA_FLAGS": "--xla_cpu_experimental_ynn_fusion_type=", "ONEDNN_MAX_CPU_ISA": "AVX"}
+"""Only the library of matrix products differs. XLA's default one cannot be limited to older instructions."""
 HALF = ("learning.precision=bfloat16", "learning.model.name=mlp")
 SURE = (
     "learning.dataset={name: synthetic, params: {separation: 2000}}",

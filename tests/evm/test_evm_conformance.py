@@ -1,6 +1,6 @@
 """The contracts in Python and their compiled twins do the same: success, events, storage, balances.
 
-The default tests make some thousand calls, the slow one at least 3,000 of every contract.
+The default tests make some thousand calls, the slow ones at least 3,000 of every contract.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from tests.support.pause_plays import PLAYS
 
 CALLS = 250
 CODE_BYTES_CAP = 24_576
-ENOUGH = 3_000
+PARTS, ENOUGH = 20, 150
 REFUSE = bytes.fromhex("5f5ffd")
 """Code that always reverts."""
 
@@ -74,9 +74,10 @@ def test_anchors_run_alike() -> None:
 
 
 @pytest.mark.slow
-def test_three_thousand_random_calls_of_every_contract_run_alike() -> None:
+@pytest.mark.parametrize("part", range(PARTS))
+def test_three_thousand_random_calls_of_every_contract_run_alike(part: int) -> None:
     made: Counter[str] = Counter()
-    seed = 1_000
+    seed = 1_000 * (part + 1)
     while any(calls_of(name, made) < ENOUGH for name in ("registry", "beacon", "ledger", "court", "anchor")):
         seed += 1
         made += play(seed) + play_anchor(seed)

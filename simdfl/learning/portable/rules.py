@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from functools import partial
+from functools import partial, reduce
 from typing import Any
 
 import jax.numpy as jnp
@@ -182,6 +182,9 @@ RULES: dict[str, Rule] = {
     "exp2": lambda ops, x, **_: elementary.exp(ops, ops.mul(x, elementary.LN2)),
     "tan": lambda ops, x, **_: ops.div(elementary.sin(ops, x), elementary.cos(ops, x)),
     "pow": _elementwise(elementary.power),
+    "polynomial": lambda ops, x, *coefficients, **_: reduce(
+        lambda total, coefficient: ops.mul_add(total, x, coefficient), reversed(coefficients)
+    ),
     "integer_pow": elementary.integer_pow,
     "convert_element_type": _convert,
     "iota": _iota,

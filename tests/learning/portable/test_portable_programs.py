@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from hashlib import sha256
 
 import jax
 import jax.numpy as jnp
@@ -74,6 +75,7 @@ OTHERS = {
     "products": lambda x: jnp.cumprod(x, 1) + x.prod(0) + lax.cummax(x, 1) + lax.cummin(x, 0),
     "scattered extremes": lambda x: x.at[AT[:4]].max(x) + x.at[AT[:4]].min(x[::-1]) + x.at[AT[:4]].subtract(x),
     "integers": lambda x: (x * 9).astype(jnp.int32) // 2 + x.argmax(1)[:, None] + jnp.argsort(x, 1),
+    "polynomial": lambda x: jnp.polyval(jnp.array([0.3, -1.1, 0.7]), x),
     "dropout": lambda x: jax.random.bernoulli(jax.random.key(3), 0.5, x.shape) * x,
     "others": lambda x: jnp.exp2(x) + jnp.tan(x / 4) + lax.clamp(-0.5, x, 0.5) + jnp.round(x),
 }
@@ -196,6 +198,23 @@ def test_tanh_in_a_loop_or_branch_has_one_derivative_with_every_jax(inside):
     y = np.asarray(portable(jnp.tanh)(X))
     _, gradient = portable(autodiff.value_and_grad(lambda x: (inside(x) * X).sum()))(X)
     np.testing.assert_array_equal(gradient, X * (1 - y) + X * (1 - y) * y)
+
+
+@pytest.mark.parametrize(
+    ("function", "recorded"),
+    [
+        (jnp.expm1, "908728fa4041bef2"),
+        (lambda x: lax.rsqrt(x * x + 1), "0f13cd9df8f39147"),
+        (lax.erf, "527852d4425cc68b"),
+        (lax.erfc, "9d0771ad4c551320"),
+        (lambda x: lax.erf_inv(x / (1 + abs(x))), "1b247f9ebdedb2cd"),
+        (lambda x: x / (2 + x[0] * x[0]) + jax.vmap(lambda one: one / (1 + one * one))(x), "38cbd3e6829704fe"),
+    ],
+    ids=["expm1", "rsqrt", "erf", "erfc", "erf_inv", "div"],
+)
+def test_derivatives_in_a_loop_have_the_bits_that_they_had_with_jax_0_10(function, recorded):
+    _, gradient = portable(autodiff.value_and_grad(lambda x: (lax.map(function, x) * X).sum()))(X)
+    assert sha256(np.asarray(gradient).tobytes()).hexdigest()[:16] == recorded
 
 
 def test_what_no_result_depends_on_needs_no_rule():

@@ -194,7 +194,7 @@ def test_the_runs_of_a_sweep_share_their_exports(named, tmp_path):
 
 @pytest.mark.slow
 def test_a_dask_worker_gives_the_results_of_this_process(dask):  # noqa: F811
-    models, changes = [nets.Cnn, nets.perceptron()], {"learning.model.params": {}}
+    models, changes = [nets.Cnn, nets.perceptron()], {"learning.model.params": {}, "beacon.paired": False}
     options = {"changes": changes, "scheduler": dask.address, "unverified_twin": False}
     there = simdfl.vary("quick", {"learning.model": models}, **options).runs
     assert list(there["outcome"]) == ["completed"] * 2

@@ -6,12 +6,14 @@ import hashlib
 import io
 import os
 import pickle
+import pickletools
 import re
 import sys
 from collections import UserList
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set, ValuesView
 from contextlib import suppress
 from functools import cached_property, partial
+from itertools import count
 from numbers import Integral
 from typing import Any
 
@@ -87,6 +89,25 @@ class Reference(str):
     def target(self) -> Any:
         """The object."""
         return pickle.loads(self._payload)
+
+    def digest_of_values(self) -> str:
+        """Return a slower digest for this process, which does not depend on whether equal strings are one object.
+
+        A pickle refers back to an object that it has met, and Python shares strings as it sees fit.
+        """
+        hashed, objects = hashlib.sha256(), count()
+        remembered: list[Any] = []
+        last: Any = None
+        argument: Any
+        for operation, argument, _ in pickletools.genops(self._payload):
+            if isinstance(argument, (bytes, bytearray)):
+                argument = hashlib.sha256(argument).digest()
+            if operation.name == "MEMOIZE":
+                remembered.append(last if isinstance(last, str) else next(objects))
+            elif operation.name != "FRAME":
+                last = argument if "UNICODE" in operation.name else (operation.name, argument)
+                hashed.update(repr([remembered[argument] if "BINGET" in operation.name else last]).encode())
+        return hashed.hexdigest()
 
     def copy_of_target(self) -> Any:
         """Return the object as it was when it was named, for a use that changes it."""

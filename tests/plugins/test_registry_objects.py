@@ -91,6 +91,15 @@ def test_objects_may_stand_for_a_name_or_for_its_section() -> None:
     assert type(named["seed"]) is int
 
 
+def test_the_digest_of_values_ignores_only_whether_strings_are_shared() -> None:
+    word, equal, row = "weights", "".join(["weigh", "ts"]), [1]
+    shared, apart = Reference([word, word, row, row]), Reference([word, equal, row, row])
+    assert shared.digest != apart.digest
+    assert shared.digest_of_values() == apart.digest_of_values()
+    others = [word, "bias", row, row], [word, word, row, [1]], np.zeros(3), np.ones(3)
+    assert len({one.digest_of_values() for one in (shared, *map(Reference, others))}) == 5
+
+
 def test_data_are_told_apart_by_content() -> None:
     x, y = np.zeros((4, 2), dtype=np.float32), np.array([0, 1, 0, 1])
     one, same, other = (Reference((a, y, a, y)) for a in (x, x.copy(), x + 1))

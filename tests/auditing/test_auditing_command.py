@@ -108,7 +108,8 @@ def test_an_audit_is_stopped_near_its_memory_limit(run_folder: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("interrupt", [signal.SIGINT, signal.SIGTERM])
 def test_an_audit_can_be_interrupted(interrupt: signal.Signals, run_folder: Path) -> None:
-    process = audit_that_does("time.sleep(1000)", run_folder)
+    """The sleeps are short, as Python may begin one before it handles a signal that has just come."""
+    process = audit_that_does("[time.sleep(0.1) for _ in range(10_000)]", run_folder)
     assert process.stdout.readline() == "begun\n"
     process.send_signal(interrupt)
     assert (process.communicate(timeout=100)[0], process.returncode) == ("simdfl: interrupted\n", 130)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tempfile
 import traceback
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -94,6 +94,20 @@ def due_gradients(result: RunResult) -> set[tuple[int, int]]:
     }
 
 
+def left_to_the_grace(result: RunResult, counted: set[tuple[int, int]]) -> int:
+    """Return how many missing gradients a grace excuses: b in each applied update, where each ban lowers b."""
+    assert result.terms is not None
+    if not result.terms.grace_percent:
+        return 0
+    missing = Counter(step for step, _ in due_gradients(result) - counted)
+    applied, bans, excused = {step for step, _ in counted}, 0, 0
+    for event in (event for block in result.blocks for event in block.events):
+        bans += event.name == "Banned"
+        if event.name == "StepOpened" and event.fields["step"] in applied:
+            excused += min(missing[event.fields["step"]], max(0, result.terms.byzantine - bans))
+    return excused
+
+
 def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]]) -> None:
     """Look whether an audit finds fault with a run that its honest peers have made as they should.
 
@@ -107,7 +121,7 @@ def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]
     counts = [event.fields for block in result.blocks for event in block.events if event.name == "Counted"]
     counted = {(count["step"], maker) for count in counts for maker in read_mask(count["counted"])}
     derived = "derived with lies" if outcome.wrong or lies & counted else "clean"
-    most_count = 4 * len(counted) >= 3 * len(due_gradients(result))
+    most_count = 4 * len(counted) >= 3 * (len(due_gradients(result)) - left_to_the_grace(result, counted))
     expected = derived if is_derivable and most_count and outcome.effect < HALF else "not derived"
     if outcome.verdict != expected:
         reasons = [found.what for found in outcome.findings.violations] or outcome.findings.not_derived

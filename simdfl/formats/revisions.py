@@ -51,6 +51,9 @@ SPARE_STEPS = "0.10.0.dev2"
 AS_MEANT = SPARE_STEPS
 """The revision from which columns match by name, users stay text, and rows and durations are the source's."""
 
+RIGHT_RESULTS = "0.10.0.dev3"
+"""The revision from which data, modules and optimisers give the right result where they gave a notice."""
+
 REVISIONS = (
     FIRST,
     AS_LIBRARIES_DO,
@@ -65,6 +68,7 @@ REVISIONS = (
     RESOLVED,
     SAFE_DEFAULTS,
     SPARE_STEPS,
+    RIGHT_RESULTS,
 )
 """All that an audit can execute, oldest first. The last is :data:`simdfl.REVISION`."""
 

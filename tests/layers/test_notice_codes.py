@@ -11,7 +11,7 @@ from tests.support.tiers import TESTS
 ROOT = TESTS.parent
 PASS_CODES_ON = {"simdfl/notices.py", "simdfl/protocols/node/actor.py"}
 """Modules that make notices with the codes of others."""
-FROM_TABLES = {"simdfl/simulation/build.py": {"unused_accelerator", "devices_differ"}}
+FROM_TABLES = {"simdfl/simulation/assembly/training.py": {"unused_accelerator", "devices_differ"}}
 """By module, the codes that stand in a table, and not in the call that makes their notice."""
 
 

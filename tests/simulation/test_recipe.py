@@ -19,7 +19,7 @@ from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.rates import unusable_rates
 from simdfl.scenario.sweeps.points import load_plan
 from simdfl.simulation.analysis.data_overview import overview_of
-from simdfl.simulation.analysis.recipe import early_ends
+from simdfl.simulation.assembly.recipe import early_ends
 from simdfl.simulation.build import build
 from simdfl.studies.matrix import all_cells
 

@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.data.dataset import Dataset
-from simdfl.simulation.analysis.recipe import recipe_figures
+from simdfl.simulation.assembly.recipe import recipe_figures
 from simdfl.simulation.recording.result import DataOverview
 from simdfl.simulation.world import World
 

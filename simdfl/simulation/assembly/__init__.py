@@ -1,5 +1,7 @@
 """Builds the parts that all protocols share, each from its section of the scenario.
 
+* ``training``: data, model, optimisers and compression (``learning``)
+* ``recipe``: which optimiser steps at which rates, as the run shows it
 * ``roles``: who attacks, fails, joins late or leaves (``adversaries``, ``faults``, ``membership``)
 * ``byzantine_relays``: attackers as relays and as block proposers
 * ``turns``: who changes behaviour during the run (``turns``)

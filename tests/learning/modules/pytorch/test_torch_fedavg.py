@@ -21,7 +21,7 @@ from simdfl.notices import RECIPE_CHECKS
 from simdfl.rng import Rng
 from simdfl.scenario import loads, show
 from simdfl.scenario.from_python import load_given, plan_given
-from simdfl.simulation.analysis.recipe import _rates
+from simdfl.simulation.assembly.recipe import _rates
 from simdfl.simulation.build import build
 
 PAGE = Path(simdfl.__file__).parents[1] / "docs/extend/recipes.md"

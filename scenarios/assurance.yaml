@@ -34,6 +34,7 @@ learning:
   # A round: 90 steps of 20 seconds, sent in few bits.
   local_steps:
     count: 90
+    optimiser: {name: adamw, learning_rate: 0.001}
   compression:
     name: top_k
     params: {chunk: 4096, keep: 64, bits: 2}

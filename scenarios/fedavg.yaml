@@ -17,7 +17,7 @@ learning:
   partition: {name: dirichlet, params: {alpha: 0.3}}
   batch_size: 10
   local_steps: {count: 5, optimiser: {name: sgd, learning_rate: 0.1}}
-  optimiser: {name: sgd, learning_rate: 1.0} # the server takes the average as it is
+  optimiser: {name: sgd} # at its default rate of 1: the server takes the average as it is
 
 baselines:
   iid:

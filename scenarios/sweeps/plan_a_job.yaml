@@ -20,7 +20,7 @@ base:
     precision: bfloat16
     batch_size: 1
     evaluate_every: 40
-    local_steps: {count: 100, optimiser: {name: adamw}}
+    local_steps: {count: 100, optimiser: {name: adamw, learning_rate: 0.001}}
     optimiser: {name: sgd, learning_rate: 1}
     nominal_parameters: 1_000_000_000
     # One local step: 6 operations a parameter and token, for 150,000 tokens.

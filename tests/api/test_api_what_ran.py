@@ -107,8 +107,8 @@ def test_a_stated_f_that_does_not_suit_the_sample_names_participation():
         (ATTACK, "adversaries"),
         ({"learning.optimiser.learning_rate": 1e-9}, "no better"),
         ({"learning.optimiser.learning_rate": 1e-9} | ATTACK, None),
-        ({"learning.local_steps": 5}, "learning.local_steps.optimiser"),
-        ({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.3}, "adamw"),
+        ({"learning.local_steps": 5}, None),
+        ({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.1}, None),
         ({"learning.local_steps": {"count": 5, "moments": "reset", "optimiser": "adamw"}} | FEDAVG, None),
     ],
 )
@@ -116,9 +116,9 @@ def test_the_check_after_a_run(changes, words):
     assert [words in notice for notice in run(changes).summary["notices"]] == [True] * bool(words)
 
 
-def test_a_low_outer_rate_and_a_default_local_optimiser_are_both_named():
-    notices = run({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.1}).summary["notices"]
-    assert [notice.code for notice in notices] == ["unusable_rate", "default_local_optimiser"]
+def test_a_low_outer_rate_beside_a_local_optimiser_is_named():
+    changes = {"learning.local_steps": {"count": 5, "optimiser": "sgd"}, "learning.optimiser.learning_rate": 0.1}
+    assert [notice.code for notice in run(changes).summary["notices"]] == ["unusable_rate"]
 
 
 def test_settings_have_defaults_and_derived_values_and_no_idle_keys():
@@ -128,7 +128,7 @@ def test_settings_have_defaults_and_derived_values_and_no_idle_keys():
     expected = {
         "protocol.rule.then.params.f": 2,
         "protocol.rule.then.params.m": 6,
-        "learning.optimiser.params.beta": 0.9,
+        "learning.optimiser.params.momentum": 0.0,
         "learning.local_steps.optimiser.params.b1": 0.5,
         "learning.local_steps.optimiser.params.b2": 0.999,
         "learning.local_steps.moments": "kept",

@@ -4,9 +4,8 @@ import pytest
 
 import simdfl
 from simdfl.errors import UserError
-from simdfl.scenario import Scenario, load
+from simdfl.scenario import load
 from simdfl.simulation import build
-from simdfl.simulation.unused_settings import foreseen
 
 SMALL = {"peers.count": 6, "protocol.steps": 2, "learning.model": "logistic", "beacon.group": "ideal"}
 
@@ -44,12 +43,3 @@ def test_a_baseline_gets_no_credit_for_an_aggregator_that_never_ran():
     assert "(server)" in opening
     [notice] = [notice for notice in run.notices if notice.code == "inert_key"]
     assert "parameter_server" in notice
-
-
-@pytest.mark.parametrize("local", [{}, {"optimiser": {"name": "sgd"}}])
-def test_local_steps_say_which_optimiser_they_take_unless_it_is_stated(local):
-    learning = {"local_steps": {"count": 5, **local}, "optimiser": {"name": "momentum", "learning_rate": 0.7}}
-    notices = foreseen(Scenario(name="x", learning=learning))
-    assert [("adamw" in notice, notice.code) for notice in notices] == (
-        [] if local else [(True, "default_local_optimiser")]
-    )

@@ -24,6 +24,7 @@ from simdfl.simulation.build import build
 from simdfl.studies.matrix import all_cells
 
 OUTER, LOCAL = "learning.optimiser", "learning.local_steps.optimiser"
+ADAPTIVE = ("fedadam", "fedyogi", "fedadagrad", "adam", "optax:yogi", "optax:adan", "optax:amsgrad", "optax:lamb")
 
 
 def scenario_of(base, changes):
@@ -38,8 +39,8 @@ def doubts(scenario):
 @pytest.mark.parametrize(
     ("key", "optimiser", "is_usable"),
     [
-        *[(OUTER, {"name": name}, False) for name in ("fedadam", "fedyogi", "fedadagrad", "adam", "optax:yogi")],
-        *[(OUTER, {"name": f"optax:{name}"}, False) for name in ("adan", "amsgrad", "lamb")],
+        *[(OUTER, {"name": name, "learning_rate": 1}, False) for name in ADAPTIVE],
+        *[(OUTER, {"name": name}, True) for name in ADAPTIVE],
         (OUTER, {"name": "fedadam", "learning_rate": 0.1}, True),
         (OUTER, {"learning_rate": 0.05}, False),
         (OUTER, {"name": "momentum", "learning_rate": 0.4}, True),
@@ -101,7 +102,7 @@ def test_no_setting_of_the_matrix_has_an_unusable_rate_or_schedule():
     recipes = {tuple(change for change in cell.overrides if change.startswith(keys)) for cell in all_cells()}
     assert len(recipes) > 5
     codes = {code for changes in recipes for code, _ in doubts(load("matrix", changes).scenario)}
-    assert codes <= {"default_outer_rate"}  # cells with local steps keep the base's optimiser
+    assert not codes
 
 
 def test_the_recipe_has_roles_rates_epochs_and_moments():
@@ -123,7 +124,7 @@ def test_the_recipe_has_roles_rates_epochs_and_moments():
 def test_a_run_prints_its_recipe_and_one_notice_on_a_rate():
     changes = {
         "protocol": {"name": "fedbuff", "steps": 2, "params": {"buffer_size": 3}},
-        f"{OUTER}.name": "fedadam",
+        OUTER: {"name": "fedadam", "learning_rate": 1},
     }
     run = simdfl.simulate("fedavg", changes | {"learning.model": "logistic"}, baselines=False)
     assert "With 3 updates in each of 2 steps" in " ".join(repr(run).split())
@@ -134,7 +135,7 @@ def test_a_run_prints_its_recipe_and_one_notice_on_a_rate():
 def test_show_prints_the_recipe_and_each_doubt_once(capsys):
     changes = [
         "--set",
-        f"{OUTER}.name=fedadam",
+        f"{OUTER}={{name: fedadam, learning_rate: 1}}",
         "--set",
         f"{LOCAL}.schedule={{name: step, params: {{every: 2}}}}",
     ]

@@ -5,6 +5,7 @@ checks across sections see what it has found, such as the number of peers. It pa
 
 * ``files``, ``site_files``: the files that a scenario names
 * ``foreign_names``, ``recipes``: other libraries' names, and torch's classes and schedules, in simdfl's terms
+* ``optimisers``: their roles and rates, where these are not stated
 * ``samples``: private samples that stand among the settings
 * ``peer_count``: the number of peers, from a graph, a table of devices or the data
 * ``defaults``: values that follow from other keys; ``sparse_defaults``: those for texts and sparse matrices
@@ -19,8 +20,9 @@ from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.resolve.defaults import choose_arithmetic, choose_regression_rate, drop_idle_lengthening
 from simdfl.scenario.resolve.files import find_files, name_readers
 from simdfl.scenario.resolve.foreign_names import written_out
+from simdfl.scenario.resolve.optimisers import assign_roles, write_out_rates
 from simdfl.scenario.resolve.peer_count import count_peers
-from simdfl.scenario.resolve.recipes import check_optimiser_objects, write_out_recipe
+from simdfl.scenario.resolve.recipes import check_optimiser_objects, write_out_recipe, write_out_schedules
 from simdfl.scenario.resolve.samples import seal_samples
 from simdfl.scenario.resolve.sparse_defaults import choose_sparse_defaults
 
@@ -39,11 +41,14 @@ def resolved(tree: Tree, notices: list[Notice]) -> Tree:
     seal_samples(tree.value)
     plain = written_out(tree, notices)
     notices += check_optimiser_objects(tree, plain)
-    notices += write_out_recipe(plain)
+    write_out_recipe(plain)
+    assign_roles(plain, tree.former)
+    notices += write_out_schedules(plain)
     name_readers(plain)
     count_peers(plain)
     notices += choose_arithmetic(plain.value)
     choose_sparse_defaults(plain.value)
     choose_regression_rate(plain.value)
+    write_out_rates(plain.value)
     drop_idle_lengthening(plain)
     return plain

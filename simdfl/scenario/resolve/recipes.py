@@ -26,32 +26,35 @@ from simdfl.scenario.parsing.torch_objects import (
     loss_settings,
     target_of,
 )
+from simdfl.scenario.resolve.optimisers import rate_of
 from simdfl.support.trees import value_at
 
-MOMENTS = ("learning", "local_steps", "moments")
 STEPS = ("protocol", "steps")
 SCHEDULER_NAME = re.compile(r"([A-Z]\w*LR|CosineAnnealingWarmRestarts|ReduceLROnPlateau)")
 MOST_RATES = 15_000
 """With more, the tables of both optimisers would not fit into a scenario file."""
 
 
-def write_out_recipe(tree: Tree) -> list[Notice]:
-    """Write out the recipe of a tree that is about to be validated, in place, and return the notices.
+def write_out_recipe(tree: Tree) -> None:
+    """Write out the loss and the optimisers of a tree that is about to be validated, in place.
 
     Raises
     ------
     UserError
         If an option cannot be honoured.
     """
-    notices: list[Notice] = []
     if _is_section(tree, LOSS):
         _write_out_loss(tree)
     for path in OPTIMISERS:
         if _is_section(tree, path):
             _write_out_optimiser(tree, path)
+
+
+def write_out_schedules(tree: Tree) -> Iterator[Notice]:
+    """Do the same for the schedules, once the optimisers have their roles, and yield the notices."""
+    for path in OPTIMISERS:
         if _is_section(tree, (*path, "schedule")):
-            notices += _write_out_schedule(tree, path)
-    return notices
+            yield from _write_out_schedule(tree, path)
 
 
 def _source(tree: Tree, path: Path) -> Any:
@@ -78,7 +81,7 @@ def _keep_for_clients(tree: Tree, plain: Tree, clients: Any) -> None:
 
 
 def check_optimiser_objects(tree: Tree, plain: Tree) -> Iterator[Notice]:
-    """Keep the clients' optimiser from the server in `plain`, and yield what a script may do with one unstated.
+    """Keep the clients' optimiser from the server in `plain`, and refuse one that lacks its scheduler.
 
     `plain` is the written-out `tree`, in which names no longer know their objects.
     """
@@ -95,20 +98,10 @@ def check_optimiser_objects(tree: Tree, plain: Tree) -> Iterator[Notice]:
     for path in [LOCAL] if is_shared else OPTIMISERS:
         source, key = _source(tree, path), dotted((*path, "schedule"))
         if source and "initial_lr" in source.param_groups[0] and not value_at(plain.value, (*path, "schedule")):
-            yield Notice(
-                f"{dotted(path)} has a scheduler that was not given, so its rate stays constant; give that as "
-                f"{key}, or state constant there.",
-                "scheduler_missing",
-                key,
+            raise UserError(
+                f"{_place(tree, path)}: has a scheduler that was not given, so its rate would stay constant; "
+                f"give that scheduler as {key}, or state constant there"
             )
-    local, key = _source(tree, LOCAL), dotted(MOMENTS)
-    if local and local.param_groups[0].get("momentum", True) and not value_at(tree.value, MOMENTS):
-        yield Notice(
-            f"Unless validators recompute rounds, a client keeps the moments of its {type(local).__name__} from "
-            f"round to round; if your script builds it anew in each, set {key}: reset, and else state auto.",
-            "moments_kept",
-            key,
-        )
 
 
 def _is_section(tree: Tree, path: Path) -> bool:
@@ -155,7 +148,7 @@ def _write_out_optimiser(tree: Tree, path: Path) -> None:
 def _write_out_schedule(tree: Tree, path: Path) -> list[Notice]:
     """Put a table in place of a scheduler or a function of the step; `path` is that of its optimiser."""
     optimiser, place = value_at(tree.value, path), _place(tree, (*path, "schedule"))
-    rate = optimiser.get("learning_rate", default_at((*path, "learning_rate")))
+    rate = rate_of(tree.value, path)
     steps = value_at(tree.value, STEPS) or default_at(STEPS)
     if type(rate) not in (int, float) or type(steps) is not int or rate < 0 or steps < 1:
         return []  # validation refuses these

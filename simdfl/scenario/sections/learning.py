@@ -121,12 +121,16 @@ class OptimiserConfig(Section):
     """How an aggregate changes the weights."""
 
     name: Registered = Field(
-        default="momentum", description="Optimiser: a registered name, or your own as module:Name."
+        default="momentum",
+        description="Optimiser: a registered name, or your own as module:Name; sgd beside local steps.",
     )
     learning_rate: float = Field(
         default=0.1,
         ge=0,
-        description="Learning rate of the first step, weight units per gradient unit; 0 learns nothing.",
+        description=(
+            "Learning rate of the first step, weight units per gradient unit; 0 learns nothing. The default "
+            "shown is momentum's on gradients: each optimiser and role has its own."
+        ),
     )
     schedule: ScheduleConfig = Field(
         default_factory=ScheduleConfig, description="How the learning rate changes; cosine ends with the run."
@@ -143,7 +147,10 @@ class LocalOptimiserConfig(Section):
     name: Registered = Field(
         default="adamw", description="Optimiser: a registered name, or your own as module:Name."
     )
-    learning_rate: Positive = Field(default=0.001, description="Learning rate, weight units per gradient unit.")
+    learning_rate: Positive = Field(
+        default=0.001,
+        description="Learning rate, weight units per gradient unit; each optimiser has its own default.",
+    )
     schedule: ScheduleConfig = Field(
         default_factory=ScheduleConfig,
         description="How the learning rate changes from round to round; cosine ends with the run.",
@@ -406,7 +413,8 @@ class Learning(Section):
         default=32, description="Samples in one gradient; full: all of a peer's."
     )
     optimiser: Annotated[OptimiserConfig, LIVE] = Field(
-        default_factory=OptimiserConfig, description="The optimiser."
+        default_factory=OptimiserConfig,
+        description="The optimiser; beside local steps, the outer one, or theirs if they state none.",
     )
     worker_momentum: Annotated[float, UNDECLARED] = Field(
         default=0.0,

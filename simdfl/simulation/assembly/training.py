@@ -124,7 +124,7 @@ def make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> Tr
     training = Training(engine, optimiser, params, shards, packing, partition, momentum)
     if traits.is_checked:
         notices += _guard_recomputations(training)
-    training.is_replayed = traits.uses("protocol.replay_steps") and replay_steps(scenario) > 0
+    training.is_replayed = traits.has_stakes and replay_steps(scenario) > 0
     check_memory(model.n_parameters, n_computing, max(1, own_states + training.kept_vectors))
     training.initial_spread = section.initial_spread
     if is_own(section.model.name) and make_loss(section.loss).takes_logits:

@@ -25,7 +25,7 @@ from simdfl.simulation.assembly.recipe import _rates
 from simdfl.simulation.build import build
 
 PAGE = Path(simdfl.__file__).parents[1] / "docs/extend/recipes.md"
-OF_RECIPES = {*RECIPE_CHECKS, "clients_optimiser", "moments_kept", "scheduler_missing"}
+OF_RECIPES = {*RECIPE_CHECKS, "clients_optimiser"}
 AVERAGE = {"name": "sgd", "learning_rate": 1.0}
 X = torch.tensor(np.random.default_rng(0).normal(size=(40, 4)), dtype=torch.float32)
 Y = torch.arange(40) % 3
@@ -182,25 +182,23 @@ def test_a_server_that_is_stated_beside_the_clients_scheduler_stays(server):
     assert (read.optimiser.name, _rates("", read.optimiser, 6)) == (server["name"], [server["learning_rate"]])
 
 
-def test_what_a_script_does_beside_its_optimiser_is_asked_for():
-    def codes(learning):
-        return [notice.code for notice in loaded(learning).notices]
-
+def test_an_optimiser_is_refused_without_its_scheduler():
     optimiser = optim.SGD(network().parameters(), 0.05, momentum=0.9)
-    assert codes({"optimiser": optimiser}) == []
-    assert codes({"local_steps": {"count": 2, "optimiser": optimiser}}) == ["moments_kept"]
-    assert codes({"local_steps": {"count": 2, "optimiser": optim.Adam(network().parameters())}}) == [
-        "moments_kept"
-    ]
-    assert codes({"local_steps": {"count": 2, "optimiser": optimiser, "moments": "auto"}}) == []
-    assert codes({"local_steps": {"count": 2, "optimiser": optim.SGD(network().parameters())}}) == []
+    rounds = {"local_steps": {"count": 2, "optimiser": optimiser}}
+    assert not loaded(rounds).notices
     scheduler = schedulers.StepLR(optimiser, 2)
-    assert codes({"optimiser": optimiser}) == ["scheduler_missing"]
-    assert codes({"local_steps": {"count": 2, "optimiser": optimiser, "moments": "reset"}}) == [
-        "scheduler_missing"
-    ]
-    assert codes({"optimiser": optimiser, "optimiser.schedule": scheduler}) == []
-    assert codes({"optimiser": optimiser, "optimiser.schedule": "constant"}) == []
+    for learning in ({"optimiser": optimiser}, rounds):
+        with pytest.raises(UserError, match=r"give that scheduler as learning\S+schedule, or state constant"):
+            loaded(learning)
+    assert not loaded({"optimiser": optimiser, "optimiser.schedule": scheduler}).notices
+    assert not loaded({"optimiser": optimiser, "optimiser.schedule": "constant"}).notices
+
+
+def test_a_lone_optimiser_and_its_scheduler_train_the_local_steps():
+    optimiser = optim.SGD(network().parameters(), 0.05, momentum=0.9)
+    recipe = {"optimiser": optimiser, "optimiser.schedule": schedulers.StepLR(optimiser, 2)}
+    lone, stated = recipe | {"local_steps": {"count": 2}}, {"local_steps": recipe | {"count": 2}}
+    assert loaded(lone).scenario.learning == loaded(stated).scenario.learning
 
 
 def loader(n, drop_last):

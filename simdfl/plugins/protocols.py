@@ -111,6 +111,8 @@ class Traits:
         Whether it runs simdfl's contracts, with deposits, a beacon and disputes, and so can be audited.
     is_synchronous : bool
         Whether peers wait for each other.
+    keeps_sums : bool
+        Whether its mixing must preserve the sum of the peers' vectors, and so needs doubly stochastic weights.
     adds_central_noise : bool
         Whether a trusted server can clip and noise the updates (``learning.privacy.dp.noise: central``).
     sends_aggregates : bool
@@ -141,6 +143,7 @@ class Traits:
     is_checked: bool = False
     has_stakes: bool = False
     is_synchronous: bool = True
+    keeps_sums: bool = False
     adds_central_noise: bool = False
     sends_aggregates: bool = False
     hides_updates: bool = False
@@ -319,7 +322,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
     ),
     "gradient_tracking": (
         "simdfl.protocols.gradient_tracking:GradientTracking",
-        replace(_GOSSIP, keys=_GOSSIP.keys - {"protocol.gossip"}),
+        replace(_GOSSIP, keeps_sums=True, keys=_GOSSIP.keys - {"protocol.gossip"}),
     ),
     "secure_aggregation": (
         "simdfl.protocols.secure_aggregation:SecureAggregation",

@@ -17,6 +17,13 @@ OF_BREAKDOWN = (
         bounds=SHARE,
         more_is_better=True,
     ),
+    Column(
+        "shared_accuracy",
+        "accuracy of the server's model on the whole test set, where clients keep personal models; else empty",
+        label="shared model's accuracy",
+        bounds=SHARE,
+        more_is_better=True,
+    ),
     Column("peer_accuracy_std", "their standard deviation", label="deviation among peers", unit="points"),
     Column(
         "peer_accuracy_worst_tenth",
@@ -106,7 +113,8 @@ OF_RUN = (
     ),
     Column(
         "accuracy",
-        "share of test samples that the final model classifies correctly, 0 to 1; R² in regression",
+        "share of test samples that the final model classifies correctly, 0 to 1; R² in regression; with "
+        "personal models, the clients' mean on their own distributions",
         label="accuracy",
         bounds=SHARE,
         more_is_better=True,

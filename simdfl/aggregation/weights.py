@@ -17,7 +17,7 @@ import numpy as np
 
 from simdfl.aggregation.span import combine_rows
 from simdfl.errors import UserError
-from simdfl.notices import is_collecting, notify
+from simdfl.notices import is_collecting
 
 SAMPLED_ENTRIES = 8192
 """Rows times columns in which a coordinate-wise rule's choice is looked at, in one step."""
@@ -89,7 +89,7 @@ def report_weights(weights: Any) -> None:
     """Tell the run, from within your aggregator, what weight each row has in the aggregate.
 
     The run writes them into its table ``aggregation``, and counts a row with weight 0 as dropped. Elsewhere in a
-    run, as in a ``Node``'s own code, it gives a notice. Outside of a run, nothing happens.
+    run, as in a ``Node``'s own code, it is refused. Outside of a run, nothing happens.
 
     Parameters
     ----------
@@ -101,7 +101,7 @@ def report_weights(weights: Any) -> None:
     Raises
     ------
     UserError
-        If these are not finite numbers in one or two dimensions.
+        If these are not finite numbers in one or two dimensions, or the caller is no aggregator of updates.
 
     Examples
     --------
@@ -115,10 +115,9 @@ def report_weights(weights: Any) -> None:
     """
     if (listener := _LISTENER.get()) is None:
         if is_collecting() and _LISTENER.get(_UNSET) is _UNSET:
-            notify(
-                "report_weights records only what an aggregator of updates reports, and nothing of a gossip "
-                "rule or of a Node's own code; in a Node, make that code the protocol.rule, and call aggregate.",
-                "weights_not_recorded",
+            raise UserError(
+                "report_weights: records only what an aggregator of updates reports, and nothing of a gossip "
+                "rule or of a Node's own code; remove the call, or make that code the protocol.rule of aggregate"
             )
         return
     try:

@@ -153,8 +153,6 @@ class EventClient(ChainClient):
         """Of the own transactions, by nonce."""
         self.on_served: Callable[[int, int], None] = lambda peer, size_bytes: None
         """Is told the bytes of long event fields, such as a model's, that this peer has downloaded."""
-        self.awaited_emitters: set[bytes] = set()
-        """The addresses for whose events it has asked."""
         self._newest = 0
         self._unconfirmed: dict[int, tuple[Call, bytes]] = {}
         """The own calls, with their calldata, whose receipts have not arrived, by nonce."""
@@ -182,7 +180,6 @@ class EventClient(ChainClient):
         entries = [entry for key in (None, step) for entry in self._logged.get((name, key), ())]
         if address is None:
             return entries
-        self.awaited_emitters.add(address)
         return [(receipt, event) for receipt, event in entries if self.contracts.emitter(event) == address]
 
     def note_barrier(self, name: str, step: int, address: bytes | None = None) -> None:

@@ -27,20 +27,13 @@ class Scaffold(Node):
     _kept_vectors = 2  # c_i, and its value before the last round
 
     def check_scenario(self, scenario: Any) -> None:
-        """Say so where there is no drift to correct, or where the correction is biased or hides a leak."""
+        """Say so where there is no drift to correct, or where the correction is biased."""
         if scenario.protocol.rule.name not in ("mean", "weighted_mean"):
             self.notify(
                 "scaffold needs the exact mean of its control variates, so the errors of protocol.rule add up "
                 "even without attackers; use mean, or this aggregator in parameter_server.",
                 "biased_by_rule",
                 "protocol.rule",
-            )
-        if scenario.learning.privacy.leakage is not None:
-            self.notify(
-                "learning.privacy.leakage does not subtract scaffold's control variates as its server could, and "
-                "so understates what leaks after step 0; parameter_server shows that.",
-                "leakage_understated",
-                "learning.privacy.leakage",
             )
         if scenario.learning.local_steps is None and scenario.protocol.participation == 1:
             self.notify(

@@ -96,6 +96,8 @@ class Training:
         """Standard deviation of the noise on the first weights of a peer with its own model."""
         self.is_replayed = False
         """Whether residuals and moments follow from public history (``protocol.replay_steps``)."""
+        self.restart_steps = 0
+        """The period after which unverified peers drop their residuals and moments; 0 is never."""
         self.carried_into: Callable[[int, int], Carried] = lambda step, peer: Carried()
         """In such a job, it gives by step and peer what the valid update builds on."""
         self.witnesses: Sequence[Witness] = ()
@@ -224,6 +226,10 @@ class Training:
         """How many such vectors there are at least: moments, worker momentum and the error-feedback residual."""
         return sum(map(bool, (self.engine.keeps_moments, self.worker_momentum, self.packing.feedback)))
 
+    def restarts(self, step: int) -> bool:
+        """Return whether an unverified peer begins this step without residual and moments."""
+        return self.restart_steps > 0 and step % self.restart_steps == 0
+
     @property
     def stretches(self) -> int:
         """Into how many pieces a round is cut that are checked one by one."""
@@ -298,7 +304,8 @@ class Training:
         carries = (self.engine.keeps_moments and not self.is_replayed) or self.worker_momentum
         whose = (seed.contributor, seed.step, poison is not None) if carries else None
         before = self._history.before(*whose) if whose else None
-        moments = before.moments() if before is not None and self.engine.keeps_moments else None
+        keeps_moments = self.engine.keeps_moments and not self.restarts(seed.step)
+        moments = before.moments() if before is not None and keeps_moments else None
         if self.is_replayed and self.engine.keeps_moments:
             moments = self.carried_into(seed.step, seed.contributor).moments
         asked = source.request(handle, seed, applied, population, moments, correction)

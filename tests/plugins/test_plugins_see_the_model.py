@@ -176,27 +176,27 @@ def test_align_ins_is_a_rule():
     result = simulate("parameter_server", FULL | {"protocol.rule": {"name": align_ins}})
     np.testing.assert_allclose(flat(result), plain_loop(lambda rows, x: alignment(rows, x) @ rows), atol=1e-5)
     assert 0 < result.figures["honest_dropped_share"] < 1
-    assert "weights_not_recorded" not in [notice.code for notice in result.notices]
 
 
-def test_a_node_is_told_that_its_own_report_of_weights_records_nothing():
+def test_a_node_cannot_report_weights_itself():
     class Reporting(PlainFedAvg):
         def combine(self, updates):
             report_weights(np.ones(len(updates)))
             return self.aggregate(updates)
 
-    assert "weights_not_recorded" in codes(run(Reporting))
+    with pytest.raises(simdfl.UserError, match="make that code the protocol.rule"):
+        run(Reporting)
 
 
-def test_a_gossip_rule_is_told_so_too_and_is_refused_at_a_server():
+def test_a_gossip_rule_cannot_either_and_is_refused_at_a_server():
     class Reporting(GossipRule):
         def mix(self, own, neighbours, weights, context):
             report_weights(weights)
             return own
 
     rule = {"protocol.rule": {"name": Reporting}, "protocol.steps": 1}
-    told = {notice.code: notice for notice in run("gossip_sgd", rule).summary["notices"]}
-    assert "gossip" in told["weights_not_recorded"]
+    with pytest.raises(simdfl.UserError, match="nothing of a gossip rule"):
+        run("gossip_sgd", rule)
     with pytest.raises(simdfl.UserError, match="such as gossip_sgd"):
         run("parameter_server", rule)
 

@@ -90,6 +90,8 @@ class LocalNoise(ABC):
 
     def __init__(self, engine: GradientEngine, gaussian: Gaussian, secrets_of: Callable[[int], Any]) -> None:
         self.gaussian = gaussian
+        self.check_release: Callable[[BatchSeed], None] = lambda seed: None
+        """Is called before each release, and raises if the budget does not cover it."""
         self._engine = engine
         self._secrets_of = secrets_of
         self._steps: dict[int, list[int]] = defaultdict(list)
@@ -100,6 +102,7 @@ class LocalNoise(ABC):
 
     def release(self, state: bytes, seed: BatchSeed) -> None:
         """Count an update that its peer is about to compute and use."""
+        self.check_release(seed)
         self._latest[seed] = self._number(seed, None), state
         insort(self._steps[seed.contributor], seed.step)
 

@@ -3,7 +3,8 @@
 ``actor``, with its parts ``sample_calls``, ``chain_calls`` and ``validation_calls``, and the markers in
 ``contents`` are the public interface. Beneath it, a ``peer`` drives the generator and has four parts:
 ``computing`` (gradients and updates, and attacks on them), ``passes`` (batches and the user's functions),
-``mail`` (messages), and ``combining`` (aggregators). ``server`` has the roles of server and client, ``owner``
+``mail`` (messages), and ``combining`` (aggregators); ``pretence`` keeps an attacker's honest model.
+``server`` has the roles of server and client, ``owner``
 that of the contracts' owner, ``host`` what the parts know of their peer, and ``job`` what all peers share, such
 as the ``store``, the ``beacon`` and the ``assembly`` of a model from parts.
 

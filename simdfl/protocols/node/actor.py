@@ -271,7 +271,8 @@ class Node(SampleCalls, ChainCalls, ValidationCalls, ABC):
     def descend(self, weights: np.ndarray, gradient: np.ndarray, *, trial: bool = False) -> np.ndarray:
         """Return `weights` (d,) after one step of this peer's ``learning.optimiser`` along `gradient` (d,).
 
-        A `trial` leaves the optimiser's state as it is.
+        A `trial` leaves the optimiser's state as it is. Without a server, an attacker that descends along its
+        false gradient gets the model to send, but mixes and trains on from its honest one, as in ``gossip_sgd``.
         """
         peer = self._acting("descend")
         return peer.descend(peer.as_vector("weights", weights), peer.as_vector("gradient", gradient), trial)
@@ -379,7 +380,7 @@ class Node(SampleCalls, ChainCalls, ValidationCalls, ABC):
     def finish(self, weights: np.ndarray, *, skipped: bool = False, at: Any = None) -> None:
         """End the present step with these `weights` (d,), which are evaluated.
 
-        Those of a server's client are its personal model: the last ones give its accuracy in the table ``peers``.
+        Those of a server's client are its personal model: the run's accuracy is then the mean of its clients'.
         A step that has made no update is `skipped`, which the figure ``skipped_steps`` counts.
 
         A peer that holds only a part of the model names it by `at`, a slice, mask or index into the weights, and
@@ -420,7 +421,7 @@ class Node(SampleCalls, ChainCalls, ValidationCalls, ABC):
         It consists of arrays, numbers, texts, bytes and None, in tuples, lists and dicts; its size on the wire
         follows from these. Mark a vector as :class:`Update`, :class:`Weights` or :class:`Exact` to say how
         ``learning.compression`` treats it. An unmarked float array (d,) is an update from a client, and exact
-        from a server; between peers, it is compressed without error feedback. Mark an array of any shape as
+        from a server; between peers, a compression refuses it. Mark an array of any shape as
         :class:`Signal` to let attacks on updates change it, and to state its size.
         """
         peer = self._acting("send")

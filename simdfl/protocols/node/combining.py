@@ -37,6 +37,9 @@ class Combiner:
         if needs_root(session.rule) and peer.index not in vectors:
             raise ValueError("this protocol.rule trusts the peer's own vector; give it under self.index")
         self._count(name, vectors, vectors)
+        if peer.index in vectors:
+            vectors = {**vectors, peer.index: peer.pretence.kept(vectors[peer.index])}
+        peer.pretence.gradient = None  # an aggregate that selects it is no lie
         rows = {places[one]: vector for one, vector in vectors.items()}
         value = self._apply(session, rows, len(peers), vectors.get(peer.index))
         return (yield from self._paid(value, len(rows)))
@@ -56,6 +59,7 @@ class Combiner:
             self._shared[name] = RuleSession(rule, seed, samples=samples, peers=everyone)
             self._watch(self._shared[name], name)
         self._count(name, vectors, vectors)
+        self._peer.pretence.gradient = None
         if not name and self._peer.tally is not None:
             self._peer.tally.chosen(self._peer.step, vectors)
         return (yield from self._at_server(self._shared[name], name, vectors, len(everyone)))
@@ -150,7 +154,7 @@ class Combiner:
         """Return the gossip rule's mixture (d,) of the own vector and the neighbours', by the mixing weights."""
         peer, job, tested = self._peer, self._job, 0
         rule, partners = job.rules.for_mixing(peer.index)
-        peers = (peer.index, *others)
+        peers, own = (peer.index, *others), peer.pretence.kept(own)
         job.used.add("mixing weights")
 
         def loss(vector: np.ndarray) -> float:

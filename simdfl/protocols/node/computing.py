@@ -25,6 +25,7 @@ from simdfl.notices import notify
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.gossip import LOSS_SHARE
 from simdfl.protocols.node.host import NodeHost
+from simdfl.protocols.node.pretence import Lie
 from simdfl.protocols.training import Training
 
 
@@ -74,8 +75,11 @@ class Computer:
         self.weights, self._asked, self._call = self._training.genesis.params, None, None
 
     def usable(self, weights: np.ndarray) -> np.ndarray:
-        """Return `weights`; an attacker that has spoiled its own keeps the last finite ones, and goes on."""
-        return self.weights if self._peer.behaviour.accomplices() and not np.isfinite(weights).all() else weights
+        """Return `weights`; an attacker goes on from its honest model, or from its last finite one."""
+        if not self._peer.behaviour.accomplices():
+            return weights
+        weights = self._peer.pretence.kept(weights, self._peer.step)
+        return weights if np.isfinite(weights).all() else self.weights
 
     def poison(self) -> Poison | None:
         """Return the poison of a batch that the node draws now; within an update, only a replay has one."""
@@ -100,7 +104,9 @@ class Computer:
             owner = job.peers[peer].computer if peer in everyone else self  # nobody's batch: at the own weights
             if poison is None and peer in everyone and owner._asked and owner._asked[:2] == (step, batch):
                 return owner._asked[2]
-            weights, is_made = (self if job.server else owner).weights, peer == index and poison is not None
+            is_apart = owner._peer.step != step and not job.traits.follows_directions  # all will hold this model
+            weights = (self if job.server or is_apart else owner).weights
+            is_made = peer == index and poison is not None
             return self._request(weights, job.batch_seed(step, batch, peer), poison, is_made=is_made)
 
         has_computed = self._asked is not None and self._asked[0] == step
@@ -119,6 +125,8 @@ class Computer:
     def gradient(self, weights: np.ndarray, batch: int, correction: np.ndarray | None = None) -> Life:
         """Return a gradient (d,), or a round of local steps; it is read late, so that peers share launches."""
         if correction is not None and self._training.engine.local_steps is None:
+            if (receiver := self._training.receiver) is not None and not self._peer.is_replaying:
+                receiver.note_correction(self._peer.index, correction)
             return (yield from self.gradient(weights, batch)) + correction
         if self.batches is None:
             self._peer.begin_update()
@@ -247,6 +255,8 @@ class Computer:
                     "adversaries",
                 )
             self._attacked_step = turn.step
+            if self._job.server is None:
+                peer.pretence.gradient = Lie(turn.step, claimed.copy(), turn.own_gradient())
         peer.show_gradient(turn.step, claimed)
         yield from peer.hold_back(turn)
         return claimed

@@ -17,6 +17,7 @@ from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.node.contents import read_only
 from simdfl.protocols.node.job import NodeJob
+from simdfl.protocols.node.pretence import Pretence
 from simdfl.protocols.training import ModelState
 
 
@@ -55,6 +56,11 @@ class NodeHost(Peer):
     def rng(self) -> np.random.Generator:
         """Its private generator."""
         return self.secrets_in(self.job).stream("node")
+
+    @cached_property
+    def pretence(self) -> Pretence:
+        """Its false gradient and model, if it attacks."""
+        return Pretence()
 
     def sources_in(self, step: int) -> Sequence[int]:
         """Return those of its sources that it hears in a step."""

@@ -80,6 +80,8 @@ class NodeJob:
     """Under central noise, the probability with which each client is sampled."""
     on_personal_model: Callable[[int, Any], None] = lambda client, weights: None
     """Is told the weights (d,) with which a server's client finishes a step."""
+    on_shared_model: Callable[[Any], None] = lambda weights: None
+    """Is told those with which the server does."""
     first_attack_step: int = 0
     has_private_data: bool = False
     store: Any = None

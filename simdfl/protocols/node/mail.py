@@ -13,7 +13,6 @@ from simpy.events import Event
 from simdfl.kernel.actor import Life
 from simdfl.kernel.environment import DEADLINE
 from simdfl.network import Message, Traffic
-from simdfl.notices import notify
 from simdfl.peers.behaviour import Turn, overrides
 from simdfl.protocols.node.contents import Exact, Signal, Update, Weights, pack, read_only
 from simdfl.protocols.node.host import NodeHost
@@ -184,15 +183,13 @@ class Outbox:
         training = self._job.training
         self._job.used.add("learning.compression")
         self.has_compressed = True
-        if marker is None and not training.packing.is_whole:
-            notify(
-                f"learning.compression treats each unmarked vector of {self._job.name} by itself, and what it "
-                "leaves out arrives as zero; send Weights(x) or Update(g) to compress as shipped protocols do.",
-                "unmarked_vectors",
-                "learning.compression",
-            )
-        if marker is None or training.packing.is_whole:
+        if training.packing.is_whole:
             return training.packing.pass_on(vector)[0]
+        if marker is None:
+            raise ValueError(
+                "learning.compression must know what this vector is; send Weights(x) for a model, Update(g) for "
+                "an update, or Exact(v) to leave it uncompressed"
+            )
         key = slot, target, marker
         if marker is Weights:
             before = self._kept.get(key, training.genesis.params)

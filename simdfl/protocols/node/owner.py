@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from simdfl.errors import UserError
 from simdfl.kernel.actor import Life
-from simdfl.notices import notify
 from simdfl.protocols.node.contents import Exact
 from simdfl.protocols.node.peer import NodePeer
 
@@ -25,6 +25,9 @@ class NodeOwner(NodePeer):
         super().__init__(*base)
         self.initial_weights = self.job.training.genesis.params
         self._uploading_step = 0
+        self._submitted = 0
+        self.idled_s = 0.0
+        """For how long the run has waited for it in vain after the last peer; that is no time of the job."""
 
     @property
     def step(self) -> int:
@@ -48,6 +51,7 @@ class NodeOwner(NodePeer):
                 f"without a server, serve is only the contracts' owner and cannot call {method}; call it in run, "
                 "or declare pattern = 'server'"
             )
+        self._submitted += method == "submit"
         if method == "put" and self._uploading_step != self.step:  # error feedback is by a step's uploads
             self._uploading_step = self.step
             self.outbox.begin_step()
@@ -60,13 +64,21 @@ class NodeOwner(NodePeer):
         return False
 
     def close(self) -> Life:
-        """Wait for the owner's last transactions, such as payouts, after the peers have ended."""
-        patience_s = CLOSING_TIMEOUTS * self.job.wait_s
+        """Wait for the owner's last transactions, such as payouts, after the peers have ended.
+
+        Raises
+        ------
+        UserError
+            If it sends transactions without an end, so that their cost depends on when it is stopped.
+        """
+        patience_s, submitted = CLOSING_TIMEOUTS * self.job.wait_s, self._submitted
         if self.life.is_alive:
             yield self.env.any_of([self.life, self.env.sleep(patience_s)])
-        if self.life.is_alive:
-            notify(
-                f"{self.job.name}.serve was cut off {patience_s:.0f} s after the last peer had ended, and the "
-                "figures include that time and its transactions; end its loop when self.step reaches self.steps.",
-                "owner_cut_off",
+        if not self.life.is_alive:
+            return
+        if self._submitted > submitted:
+            raise UserError(
+                f"protocol.name: {self.job.name}.serve sends transactions after the last peer, and has not ended "
+                f"{patience_s:.0f} s later; end its loop when self.step reaches self.steps"
             )
+        self.idled_s = patience_s

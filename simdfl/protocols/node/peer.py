@@ -28,6 +28,7 @@ from simdfl.protocols.node.computing import Computer
 from simdfl.protocols.node.host import NodeHost
 from simdfl.protocols.node.mail import Mailbox, Outbox
 from simdfl.protocols.node.passes import Passes
+from simdfl.protocols.node.pretence import Lie
 from simdfl.protocols.training import ModelState
 
 UNSENT = 1 << 64
@@ -147,7 +148,7 @@ class NodePeer(NodeHost):
             raise ValueError(f"all {self.job.steps} steps are finished; call finish once in each")
         if is_skipped and not self.behaviour.accomplices():
             self.job.skipped.add(self.step)
-        weights = self.computer.usable(weights)
+        weights = self.computer.usable(self.pretence.kept(weights))
         if at is not None and job.assembly is None:
             job.assembly = Assembly(job.peers, job.training.genesis.params, job.is_honest)
         if job.assembly is None:
@@ -186,12 +187,22 @@ class NodePeer(NodeHost):
     # ---- computing
 
     def descend(self, weights: np.ndarray, gradient: np.ndarray, is_trial: bool = False) -> np.ndarray:
-        """Return `weights` (d,) after one step of the own optimiser."""
+        """Return `weights` (d,) after a step of the own optimiser; along a false gradient, the model to tell."""
         self.job.used.add("learning.optimiser")
-        moved, state = self.job.training.optimiser.update(weights, self._opt_state, gradient)
+        optimiser, pretence, before = self.job.training.optimiser, self.pretence, self._opt_state
+        lie = pretence.gradient if pretence.gradient and pretence.gradient.is_told_by(gradient) else None
+        start = pretence.kept(weights, self.step)
+        if lie is None:
+            moved, state = optimiser.update(start, before, gradient)
+            if not is_trial:
+                self._opt_state, pretence.opt_state = state, None
+            return np.array(moved)
+        piled_up = before if pretence.opt_state is None else pretence.opt_state
+        told, piled_up = optimiser.update(start, piled_up, gradient)
         if not is_trial:
-            self._opt_state = state
-        return np.array(moved)
+            moved, self._opt_state = optimiser.update(pretence.kept(weights), before, lie.honest)
+            pretence.model, pretence.opt_state = Lie(self.step, np.array(told), np.array(moved)), piled_up
+        return np.array(told)
 
     def record(self, name: str, value: float) -> None:
         """Add a row to the table ``recorded``."""
@@ -273,13 +284,27 @@ class NodePeer(NodeHost):
         self, name: str, step: int, count: int, timeout_s: float | None, address: bytes | None = None
     ) -> Life:
         """Return the fields of a step's events of a name, when there are `count` or the time is over."""
+        self._check_emitter(address, may_be_deployed=self.job.owner is not None)
         wanted = name, step, address
         is_missing = self.chain.count_logged(*wanted) < count
         are_there = yield from self.await_chain(lambda: self.chain.count_logged(*wanted) >= count, timeout_s)
         if is_missing and are_there and self._is_timed:
             self.chain.note_barrier(*wanted)
-        self.job.timeouts[repr(name)] += not are_there and timeout_s is None
+        if not are_there and timeout_s is None:
+            self._check_emitter(address, may_be_deployed=False)
+            self.job.timeouts[repr(name)] += 1
         return self.chain.logged(*wanted)
+
+    def _check_emitter(self, address: bytes | None, may_be_deployed: bool) -> None:
+        """Refuse the address of a name that stands for no contract, unless the owner can still deploy it."""
+        contracts = self.chain.contracts
+        for name in () if address is None else contracts.undeployed():
+            kind: Any = contracts.kinds[name]
+            if contracts.addresses[name] == address and not (may_be_deployed and kind.bytecode):
+                raise ValueError(
+                    f"{name!r} is not deployed, and so has no events; give address= the 20 bytes of the contract "
+                    "that you mean, or deploy it in serve"
+                )
 
     def await_receipt(self, nonce: int, timeout_s: float | None) -> Life:
         """Return the receipt of an own transaction, or None when the time is over."""

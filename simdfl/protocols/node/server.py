@@ -68,6 +68,7 @@ class NodeServer(NodePeer):
             raise self.combiner.voids_epsilon("finishes a step without calling aggregate")
         if self.step in self.job.skipped:
             self.combiner.count_unused()
+        self.job.on_shared_model(weights)
         super()._report(weights)
 
     def _leaves_job_unfinished(self) -> bool:
@@ -157,7 +158,7 @@ class NodeClient(NodePeer):
         self._server.announce(weights, seed)
 
     def _report(self, weights: np.ndarray) -> None:
-        """Have `weights` (d,) tested on this client's distribution; the model of the run is the server's."""
+        """Have `weights` (d,) tested on this client's distribution; the run keeps the server's model."""
         self.job.on_personal_model(self.index, weights)
 
     def _leaves_job_unfinished(self) -> bool:

@@ -18,12 +18,14 @@ from simdfl.simulation.world import World
 def add_peer_accuracy(world: World, final: FinalModel, rows: list[Row]) -> Row:
     """Add to the peers' rows the accuracy on their own distributions, and return that of the honest ones."""
     engine, partition = world.training.engine, world.training.partition
+    is_personal = bool(world.observer.personal_models)
+    shared = {"shared_accuracy": engine.evaluate(final.params).accuracy} if is_personal else {}
     can_differ = engine.model.objective.has_classes and (partition is not None or final.by_peer)
     tests = peer_tests(engine.dataset, partition, len(rows)) if can_differ else None
     if tests is None:
         for row in rows:
             row.update(accuracy=None, test_samples=None)
-        return {}
+        return shared
     accuracies = np.full(len(rows), np.nan) if final.by_peer else tests.accuracies(engine.test_hits(final.params))
     for peer, params in final.by_peer.items():
         accuracies[peer] = tests.accuracies(engine.test_hits(params))[peer]
@@ -32,8 +34,8 @@ def add_peer_accuracy(world: World, final: FinalModel, rows: list[Row]) -> Row:
     honest = accuracies[list(world.observer.honest)]
     ranked = np.sort(honest[~np.isnan(honest)])
     if not len(ranked):
-        return {}
-    return {
+        return shared
+    return shared | {
         "peers_tested_on": tests.kind,
         "peer_accuracy_mean": float(ranked.mean()),
         "peer_accuracy_std": float(ranked.std()),

@@ -13,20 +13,24 @@ import numpy as np
 
 from simdfl.aggregation import needs_root
 from simdfl.errors import UserError
-from simdfl.learning.privacy.accountant import Releases, library, multiplier_for, worst_epsilon
+from simdfl.learning.privacy.accountant import Releases, epsilon_of, library, multiplier_for, worst_epsilon
 from simdfl.learning.privacy.local import ByClient, BySample, expected_batch
 from simdfl.learning.privacy.mechanism import CentralNoise, Gaussian
+from simdfl.learning.sampling import BatchSeed
 from simdfl.notices import Notice
 from simdfl.peers.adapters import SeededSecrets
 from simdfl.rng import Rng
 from simdfl.scenario.privacy_checks import NOT_WITH_CHECKS, why_no_central_noise
 from simdfl.scenario.sections.learning import DifferentialPrivacy
+from simdfl.simulation.recording.observer import RunStopped
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
 KEY = "learning.privacy.dp"
 WELL_SPENT = 0.9
 """A run that spends a smaller share of its budget gets a notice."""
+USUAL_DELTA_DIGITS = 5
+"""The default δ is 1e-5, unless the protected units call for less."""
 OBSERVERS = {"local": "anybody", "central": "outsiders"}
 
 
@@ -42,13 +46,13 @@ def add_noise(world: World, rng: Rng) -> None:
     if (dp := scenario.learning.privacy.dp) is None:
         return
     _check(world)
-    multiplier = dp.noise_multiplier or 0.0
-    if dp.epsilon is not None:
-        planned = (_releases(world, dp, peer, count) for peer, count in _planned_updates(world, dp).items())
-        multiplier = multiplier_for(dp.epsilon, planned, dp.delta)
-    if multiplier:
+    multiplier, planned = dp.noise_multiplier or 0.0, _planned_updates(world, dp)
+    if dp.epsilon is not None or multiplier:
         library()  # its absence must not show only after the run
-        _note_large_delta(world, dp)
+        _check_delta(world, dp)
+    if dp.epsilon is not None:
+        releases = (_releases(world, dp, peer, count) for peer, count in planned.items())
+        multiplier = multiplier_for(dp.epsilon, releases, _delta(world, dp))
     gaussian = Gaussian(dp.clip, multiplier)
     if dp.noise == "central":
         expected = scenario.protocol.participation * scenario.peers.count
@@ -57,6 +61,8 @@ def add_noise(world: World, rng: Rng) -> None:
     else:
         kind = BySample if dp.unit == "sample" else ByClient
         training.local_noise = kind(training.engine, gaussian, partial(SeededSecrets, rng))
+        if dp.epsilon is not None:
+            training.local_noise.check_release = partial(_stop_at_budget, world, dp, planned)
 
 
 def _check(world: World) -> None:
@@ -91,17 +97,42 @@ def check_rule(world: World) -> None:
         )
 
 
-def _note_large_delta(world: World, dp: DifferentialPrivacy) -> None:
-    peers = range(world.scenario.peers.count)
-    units = sum(map(world.training.engine.samples_of, peers)) if dp.unit == "sample" else len(peers)
-    if dp.delta >= 1 / units:
-        world.notices.append(
-            Notice(
-                f"{KEY}.delta is {dp.delta:g}, which would allow publishing one of the {units:,} {dp.unit}s at "
-                f"random; use much less than {1 / units:.2g}.",
-                "large_delta",
-                f"{KEY}.delta",
-            )
+def _units(world: World, dp: DifferentialPrivacy) -> int:
+    """Return how many samples or clients are protected."""
+    partition = world.training.partition
+    assert partition is not None
+    return sum(map(len, partition)) if dp.unit == "sample" else len(partition)
+
+
+def _delta(world: World, dp: DifferentialPrivacy) -> float:
+    """Return the stated δ, or else the greatest power of ten that is at most 1e-5 and below 1 / units."""
+    return dp.delta or float(f"1e-{max(USUAL_DELTA_DIGITS, len(str(_units(world, dp))))}")
+
+
+def _check_delta(world: World, dp: DifferentialPrivacy) -> None:
+    if (delta := _delta(world, dp)) >= 1 / (units := _units(world, dp)):
+        raise UserError(
+            f"{KEY}.delta: {delta:g} would allow publishing one of the {units:,} {dp.unit}s at random; leave it "
+            f"out, or use much less than {1 / units:.2g}"
+        )
+
+
+def _stop_at_budget(world: World, dp: DifferentialPrivacy, planned: dict[int, int], seed: BatchSeed) -> None:
+    """End the run before an honest peer computes an update that its budget does not cover."""
+    peer, noise, observer = seed.contributor, world.training.noise, world.observer
+    assert noise is not None
+    assert dp.epsilon is not None
+    made = len(noise.released(peer))
+    if made < planned.get(peer, 0) or peer not in observer.honest:
+        return
+    if (
+        epsilon_of(noise.gaussian.multiplier, _releases(world, dp, peer, made + 1), _delta(world, dp))
+        > dp.epsilon
+    ):
+        observer.stop_after(seed.step - 1)
+        raise RunStopped(
+            f"peer {peer} has spent {KEY}.epsilon on {made} updates, in step {seed.step}; the noise covers one "
+            "update for each step, so give noise_multiplier to make more"
         )
 
 
@@ -127,7 +158,7 @@ def epsilon_after(world: World, step: int) -> float | None:
     dp, noise = world.scenario.learning.privacy.dp, world.training.noise
     if dp is None or noise is None or not noise.gaussian.multiplier:
         return None
-    return _spent(world, dp, _exposed(world, dp), step)
+    return _spent(world, dp, _delta(world, dp), _exposed(world, dp), step)
 
 
 def _exposed(world: World, dp: DifferentialPrivacy) -> list[int]:
@@ -138,11 +169,13 @@ def _exposed(world: World, dp: DifferentialPrivacy) -> list[int]:
     return list(islice(exposed, 1 if dp.noise == "central" else None))
 
 
-def _spent(world: World, dp: DifferentialPrivacy, among: Iterable[int], step: float = math.inf) -> float:
+def _spent(
+    world: World, dp: DifferentialPrivacy, delta: float, among: Iterable[int], step: float = math.inf
+) -> float:
     noise = world.training.noise
     assert noise is not None
     counts = (_releases(world, dp, peer, bisect_right(noise.released(peer), step)) for peer in among)
-    return worst_epsilon(noise.gaussian.multiplier, counts, dp.delta)
+    return worst_epsilon(noise.gaussian.multiplier, counts, delta)
 
 
 def add_epsilon(world: World, steps: list[Row], peers: list[Row]) -> Row:
@@ -156,23 +189,14 @@ def add_epsilon(world: World, steps: list[Row], peers: list[Row]) -> Row:
     figures = {"noise_multiplier": multiplier, "dp_unit": dp.unit}
     if not multiplier:
         return figures
-    exposed = _exposed(world, dp)  # once, as the peers may be millions
+    exposed, delta = _exposed(world, dp), _delta(world, dp)  # once, as the peers may be millions
     for row in steps:
         if row["loss"] is not None:
-            row["epsilon"] = _spent(world, dp, exposed, row["step"])
+            row["epsilon"] = _spent(world, dp, delta, exposed, row["step"])
     for peer in honest:
-        peers[peer]["epsilon"] = _spent(world, dp, [peer])
-    epsilon = _spent(world, dp, exposed)
-    if dp.epsilon is not None and epsilon > dp.epsilon:
-        world.notices.append(
-            Notice(
-                f"ε is {epsilon:.3g} and exceeds {KEY}.epsilon, as a peer has computed more than one update "
-                "for each of its steps; lower that key, or give noise_multiplier.",
-                "budget_exceeded",
-                f"{KEY}.epsilon",
-            )
-        )
-    elif dp.epsilon is not None and epsilon < WELL_SPENT * dp.epsilon:
+        peers[peer]["epsilon"] = _spent(world, dp, delta, [peer])
+    epsilon = _spent(world, dp, delta, exposed)
+    if dp.epsilon is not None and epsilon < WELL_SPENT * dp.epsilon:
         world.notices.append(
             Notice(
                 f"ε is only {epsilon:.3g}, as {KEY}.epsilon planned for more updates than any honest peer has "
@@ -181,4 +205,4 @@ def add_epsilon(world: World, steps: list[Row], peers: list[Row]) -> Row:
                 f"{KEY}.epsilon",
             )
         )
-    return figures | {"epsilon": epsilon, "delta": dp.delta, "dp_observer": OBSERVERS[dp.noise]}
+    return figures | {"epsilon": epsilon, "delta": delta, "dp_observer": OBSERVERS[dp.noise]}

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.learning.leakage.receiver import Receiver
+from simdfl.learning.leakage.receiver import Receiver, check_size
 from simdfl.notices import Notice
 from simdfl.rng import Rng
 from simdfl.scenario.sections.learning import Leakage
@@ -15,8 +15,6 @@ from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
 KEY = "learning.privacy.leakage"
-MOST_SAMPLES = 1024
-"""A vector of more samples is not inverted, as all are reconstructed in one batch."""
 SHOWN_IMAGES = 8
 
 
@@ -28,7 +26,7 @@ def add_receiver(world: World, rng: Rng) -> None:
     Raises
     ------
     UserError
-        If the updates are no single gradients of labelled images, or the peer or the step does not exist.
+        If the updates are no single gradients of labelled images, are too large, or are not an honest peer's.
     """
     privacy, training, engine = world.scenario.learning.privacy, world.training, world.training.engine
     if privacy.leakage is None:
@@ -44,9 +42,29 @@ def add_receiver(world: World, rng: Rng) -> None:
         return [at for at in found if shards is None or any(at in shards[peer] for peer in honest)]
 
     peer = min(world.honest, default=0) if privacy.leakage.peer is None else privacy.leakage.peer
-    receiver = training.receiver = Receiver(peer, privacy.leakage.step, recover if division.layers else None)
-    if not (world.traits.hides_updates or privacy.has_central_noise):
+    _check_target(world, peer, privacy.leakage.step)
+    momentum = 0.0 if _sees_means(world) else training.worker_momentum
+    receiver = Receiver(peer, privacy.leakage.step, recover if division.layers else None, momentum)
+    training.receiver = receiver
+    if not _sees_means(world):
         world.observer.gradients.overhear = lambda step, peer, update: receiver.sees(step, [peer], update)
+
+
+def _sees_means(world: World) -> bool:
+    return world.traits.hides_updates or world.scenario.learning.privacy.has_central_noise
+
+
+def _check_target(world: World, peer: int, step: int) -> None:
+    """Refuse an update whose inversion would not show what a gradient leaks."""
+    training = world.training
+    if peer not in world.honest:
+        raise UserError(f"{KEY}.peer: peer {peer} is Byzantine, and need not send its gradient; leave peer out")
+    check_size(training.engine.batching.records(training.engine.samples_of(peer)))
+    if step and (training.packing.feedback or (training.worker_momentum and _sees_means(world))):
+        cause = "error feedback" if training.packing.feedback else "worker momentum within a mean"
+        raise UserError(
+            f"{KEY}.step: {cause} adds earlier batches to an update, which its receiver cannot subtract; use 0"
+        )
 
 
 def _check(world: World, section: Leakage) -> None:
@@ -82,10 +100,17 @@ def measure_leakage(world: World) -> tuple[Row, np.ndarray | None]:
         return {}, None
     from simdfl.learning.leakage.inversion import invert
 
-    world.notices += _notices(world, receiver)
     seen, about = receiver.sighting, {"peer": receiver.peer, "vectors_seen": receiver.vectors_seen}
     figures: Row = {"leakage": about, "samples_recovered": receiver.recovered_count}
-    if seen is None or seen.n_samples > MOST_SAMPLES:
+    if seen is None:
+        world.notices.append(
+            Notice(
+                f"{KEY}: no gradient of peer {receiver.peer} was seen from step {receiver.step} on, so none is "
+                "inverted; choose another peer or step.",
+                "nothing_to_invert",
+                KEY,
+            )
+        )
         return figures, None
     about |= {"step": seen.step, "senders": seen.n_senders, "samples": seen.n_samples}
     rng = Rng(world.scenario.seed).stream("inversion")
@@ -93,35 +118,3 @@ def measure_leakage(world: World) -> tuple[Row, np.ndarray | None]:
     images = (255 * found.images[:, :SHOWN_IMAGES]).round().astype(np.uint8)
     figures |= {"leakage_psnr_db": found.psnr_db, "control_psnr_db": found.control_psnr_db}
     return figures, images.reshape(*images.shape[:4], -1)
-
-
-def _notices(world: World, receiver: Receiver) -> Iterator[Notice]:
-    """Yield why nothing is inverted, or why the inversion understates what an update leaks."""
-    seen = receiver.sighting
-    if seen is None:
-        yield Notice(
-            f"{KEY}: no gradient of peer {receiver.peer} was seen from step {receiver.step} on, so none is "
-            "inverted; choose another peer or step.",
-            "nothing_to_invert",
-            KEY,
-        )
-    elif seen.n_samples > MOST_SAMPLES:
-        yield Notice(
-            f"{KEY}: a gradient of {seen.n_samples:,} samples is not inverted, as the limit is {MOST_SAMPLES:,}; "
-            "lower learning.batch_size.",
-            "too_large_to_invert",
-            KEY,
-        )
-    elif receiver.peer not in world.honest:
-        yield Notice(
-            f"{KEY}: peer {receiver.peer} is Byzantine, and may not have sent its gradient; leave peer out.",
-            "byzantine_target",
-            KEY,
-        )
-    elif seen.step and world.training.keeps_peer_state:
-        yield Notice(
-            f"{KEY}: worker momentum or error feedback adds earlier batches to an update, and the inversion does "
-            "not subtract them as a receiver could; use the peer's first step.",
-            "mixed_batches",
-            KEY,
-        )

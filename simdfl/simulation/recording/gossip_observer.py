@@ -11,11 +11,10 @@ from simdfl.learning.engine.gradients import Evaluation
 from simdfl.protocols.events import StepFinished
 from simdfl.protocols.training import ModelState
 from simdfl.simulation.recording.observer import EVALUATED, FinalModel, Observer
+from simdfl.simulation.recording.personal_models import TESTED_PEERS
 from simdfl.simulation.recording.result import Row
 
 EVALUATED_PEERS = 16
-TESTED_PEERS = 128
-"""Cap on the models tested on their peers' own distributions; each takes a pass over the test set."""
 
 
 class Spread:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from contracts_model.bulletin import BULLETIN, Bulletin
@@ -27,6 +28,7 @@ from simdfl.simulation.assembly.byzantine_relays import let_peers_meddle
 from simdfl.simulation.assembly.chains import given_profile
 from simdfl.simulation.assembly.deadlines import Need, computing_s, device, need_at_server, need_to_send
 from simdfl.simulation.recording.personal_models import PersonalModels
+from simdfl.simulation.recording.result import RunResult
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.baseline import DOWNLOAD, server_rules
 from simdfl.simulation.setups.gossip import unused_weights
@@ -103,9 +105,7 @@ class NodeSetup(Setup):
             self._add_server(world, job, rng)
             job.server.rules = server_rules(world, extra_s)
         elif acts_as_owner(self._kind):
-            job.owner = NodeOwner(_owners_seat(world, rng), job, self._make(), (), ())
-            world.others.append(job.owner)
-            world.close = job.owner.close
+            self._add_owner(world, job, rng)
         self._add_services(world, job, store)
         let_peers_meddle(world)
         # An own graph also counts and names the peers, and its links can have latencies.
@@ -140,6 +140,17 @@ class NodeSetup(Setup):
             for one in {seat.device for seat in seats}
         )
 
+    def _add_owner(self, world: World, job: NodeJob, rng: Rng) -> None:
+        owner = job.owner = NodeOwner(_owners_seat(world, rng), job, self._make(), (), ())
+        world.others.append(owner)
+        world.close, collect = owner.close, world.collect
+
+        def without_idling(world: World, outcome: str) -> RunResult:
+            result = collect(world, outcome)
+            return replace(result, simulated_s=result.simulated_s - owner.idled_s)
+
+        world.collect = without_idling
+
     def _add_server(self, world: World, job: NodeJob, rng: Rng) -> None:
         host, clients = world.network.host, range(len(job.peers))
         job.server = job.owner = NodeServer(_owners_seat(world, rng), job, self._make(), clients, clients)
@@ -153,9 +164,8 @@ class NodeSetup(Setup):
                 "central_noise_in_node",
                 "learning.privacy.dp.noise",
             )
-        personal = PersonalModels(world.honest, rng)
-        job.on_personal_model = personal.note
-        world.observer.personal_models = personal.by_client
+        personal = world.observer.personal = PersonalModels(world.honest, rng, world.training, len(job.peers))
+        job.on_personal_model, job.on_shared_model = personal.note, personal.note_shared
         world.chosen[DOWNLOAD] = lambda: "compressed" if job.server.outbox.has_compressed else "weights"
         job.server.tally = world.observer.tally
         world.others, world.observer.server = [job.server], host

@@ -18,7 +18,7 @@ from simdfl.chain.profiles import ChainProfile
 from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
-from simdfl.notices import Notice, notify
+from simdfl.notices import Notice
 from simdfl.protocols.node.beacon import NodeBeacon
 from simdfl.protocols.node.job import NodeJob
 from simdfl.scenario.applicability import HALF_PERCENT
@@ -64,11 +64,9 @@ def add_chain(world: World, job: NodeJob, kinds: Mapping[str, Any]) -> None:
         job.genesis_timestamp_s = given.genesis_timestamp_s
         job.used.update(EVM_KEYS)
     if job.wait_s < (answer_s := chain.profile.answer_s()):
-        notify(
-            f"contracts.reveal_s is below the {answer_s:.0f} s that a transaction may need to become final, "
-            "so waits for events can end too early; raise it, or leave it out.",
-            "deadline_before_finality",
-            "contracts.reveal_s",
+        raise UserError(
+            f"contracts.reveal_s: a transaction may need {answer_s:.0f} s to become final, so the waits of "
+            f"{job.name} for events would end before they come; raise it, or leave it out"
         )
     world.chains = Chains(chain)
     world.others.append(chain)
@@ -188,13 +186,6 @@ def _notices(chain: OwnChain, job: NodeJob) -> Iterator[Notice]:
             "compares the two, add terms.genesis_timestamp_s to now_s, or set chain.genesis_timestamp_s: 0.",
             "unix_time",
         )
-    for name in chain.job.undeployed():
-        if any(chain.job.addresses[name] in host.chain.awaited_emitters for host in job.hosts):
-            yield Notice(
-                f"{job.name} has asked for events at the address of {name!r}, which was never deployed; give "
-                "events the address of the contract that you mean.",
-                "never_deployed",
-            )
     for name in sorted(chain.job.with_plain_state):
         yield Notice(
             f"The contract {name!r} keeps state in plain attributes or mutable values, whose writes are "

@@ -151,13 +151,19 @@ def test_a_call_to_an_address_without_code_fails_and_keeps_its_value():
         with pytest.raises(ValueError, match="address="):
             node.read("child", "count")
         assert "address=" in (yield from done(node, "child", "fallback", value_wei=9)).reason
-        assert not (yield from node.events("Joined", 0, address="child"))
+        with pytest.raises(ValueError, match="'child' is not deployed"):
+            yield from node.events("Joined", 0, address="child")
         return "no contract at" in (yield from done(node, "child", "join", address=bytes(20), value_wei=9)).reason
 
     result = run(body, {"child": abi_of(JOB)})
     assert recorded(result) == [True] * N
     assert all(int(row["net_wei"]) == -int(row["gas_fee_wei"]) for row in result.accounts)
-    assert "never_deployed" in codes(result)
+
+
+def test_a_wait_for_a_contract_that_the_owner_never_deploys_is_refused():
+    contracts = {"later": compiled(JOB, deploy=False)}
+    with pytest.raises(UserError, match="'later' is not deployed"):
+        run(lambda node: node.events("Joined", address="later"), contracts, serve=lambda node: node.sleep(1))
 
 
 def test_a_sequencer_can_name_the_functions_of_a_child():

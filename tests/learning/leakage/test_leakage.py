@@ -3,6 +3,7 @@
 from functools import cache
 from types import SimpleNamespace
 
+import jax
 import numpy as np
 import pytest
 from matplotlib.figure import Figure
@@ -11,11 +12,12 @@ import simdfl
 from simdfl.errors import UserError
 from simdfl.learning.leakage.division import Division
 from simdfl.learning.leakage.inversion import flat_gradient
+from simdfl.learning.leakage.receiver import MOST_SAMPLES
+from simdfl.learning.losses import cross_entropy
 from simdfl.results.report.run_pictures import run_pictures
 from simdfl.scenario.from_python import load_given
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import build
-from simdfl.simulation.privacy import leakage
 
 pytestmark = pytest.mark.extended
 
@@ -138,6 +140,10 @@ def test_division_reads_other_layouts_and_wants_every_pixel():
         ({"learning.dataset": "synthetic"}, "needs images"),
         ({f"{KEY}.peer": 6}, "peer: must be from 0 to 5"),
         ({f"{KEY}.step": 3}, "step: must be from 0 to 2"),
+        ({"adversaries": [{"name": "zero", "peers": [0]}], f"{KEY}.peer": 0}, "is Byzantine"),
+        ({"learning.batch_size": MOST_SAMPLES + 1}, "at most 1,024 samples"),
+        ({"learning.compression": {"name": "top_k", "error_feedback": 0.9}, f"{KEY}.step": 1}, "error feedback"),
+        ({"learning.worker_momentum": 0.9, "protocol.name": "secure_aggregation", f"{KEY}.step": 1}, "momentum"),
     ],
 )
 def test_what_cannot_be_inverted_is_refused(changes, words):
@@ -145,17 +151,26 @@ def test_what_cannot_be_inverted_is_refused(changes, words):
         make(changes)
 
 
-@pytest.mark.parametrize(
-    ("changes", "words"),
-    [
-        ({"faults": [{"name": "crash", "peers": [0]}]}, "no gradient of peer 0"),
-        ({"adversaries": [{"name": "zero", "peers": [0]}], f"{KEY}.peer": 0}, "is Byzantine"),
-        ({"learning.worker_momentum": 0.9, f"{KEY}.step": 1}, "earlier batches"),
-        ({"learning.batch_size": leakage.MOST_SAMPLES + 1}, "not inverted"),
-    ],
-)
-def test_a_result_that_could_pass_for_privacy_gets_a_notice(changes, words):
-    assert any(words in notice for notice in make(changes).run().summary["notices"])
+def test_a_mean_of_too_many_samples_is_refused_when_it_is_seen():
+    with pytest.raises(UserError, match="sees 1,200 in one vector"):
+        make({"protocol.name": "secure_aggregation", "learning.batch_size": 200}).run()
+
+
+def test_a_peer_that_sends_nothing_gets_a_notice():
+    notices = make({"faults": [{"name": "crash", "peers": [0]}]}).run().summary["notices"]
+    assert "nothing_to_invert" in [notice.code for notice in notices]
+
+
+@pytest.mark.parametrize("protocol", ["parameter_server", "scaffold"])
+@pytest.mark.parametrize("momentum", [0.0, 0.9])
+def test_the_receiver_subtracts_earlier_batches_and_control_variates(protocol, momentum):
+    world = make({"protocol.name": protocol, "learning.worker_momentum": momentum, f"{KEY}.step": 2})
+    world.run()
+    seen, engine = world.training.receiver.sighting, world.training.engine
+    x, y = engine.dataset.x_train[seen.batches[0]], engine.dataset.y_train[seen.batches[0]]
+    gradient = jax.grad(lambda w: cross_entropy(engine.model.apply(w, x), y))(seen.params)
+    assert seen.step == 2
+    np.testing.assert_allclose(seen.vector, (1 - momentum) * gradient, atol=1e-6)
 
 
 def test_a_twin_inverts_nothing():

@@ -188,14 +188,47 @@ def test_a_client_is_tested_with_the_model_that_it_finishes_with():
     result, labels = world.run(), world.training.engine.dataset.y_train
     shares = [np.mean(labels[held] == peer % 4) for peer, held in enumerate(world.training.partition)]
     assert [row["accuracy"] for row in result.peers] == pytest.approx(shares)
-    assert result.accuracy == run(PlainFedAvg).accuracy
+    assert result.accuracy == result.steps[-1]["accuracy"] == pytest.approx(np.mean(shares))
+    assert result.steps[-1]["accuracy_worst"] == pytest.approx(min(shares))
+    assert result.loss == pytest.approx(np.log(3 + np.e) - np.mean(shares))  # one logit is 1, three are 0
+    assert result.summary["shared_accuracy"] == run(PlainFedAvg).accuracy
+
+
+def test_clients_that_finish_with_the_servers_model_have_no_personal_one():
+    class Counting(PlainFedAvg):
+        def run(self):
+            while True:
+                x = (yield from self.next_message("model")).content
+                self.send(self.server, "update", (yield from self.local_update(x)))
+                self.finish(x)
+
+    counting, plain = run(Counting), run(PlainFedAvg)
+    assert [row["loss"] for row in counting.steps] == [row["loss"] for row in plain.steps]
+    assert "shared_accuracy" not in counting.summary
+
+
+def test_the_curve_follows_the_latest_personal_models():
+    class Turning(PlainFedAvg):
+        def run(self):
+            while True:
+                model = yield from self.next_message("model")
+                self.send(self.server, "update", (yield from self.local_update(model.content)))
+                self.finish(np.eye(84)[80 + self.step % 4])
+
+    world = world_of(Turning, {"learning.evaluate_every": 1})
+    result, labels = world.run(), world.training.engine.dataset.y_train
+    shares = [
+        np.mean([np.mean(labels[held] == step % 4) for held in world.training.partition]) for step in range(5)
+    ]
+    assert [row["accuracy"] for row in result.steps] == pytest.approx(shares)
 
 
 def test_which_personal_models_are_kept_does_not_depend_on_who_is_first():
-    early, late = (PersonalModels(range(1, 400), Rng(1)) for _ in range(2))
+    training = world_of(PlainFedAvg).training
+    early, late = (PersonalModels(range(1, 400), Rng(1), training, 400) for _ in range(2))
     for client in range(400):
-        early.note(client, client)
-        late.note(399 - client, 399 - client)
+        early.note(client, np.float32([client]))
+        late.note(399 - client, np.float32([399 - client]))
     assert early.by_client == late.by_client
     assert len(early.by_client) == 128
 

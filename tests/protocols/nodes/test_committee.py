@@ -88,15 +88,14 @@ def test_a_phase_that_cannot_be_closed_ends_the_run_with_the_reason():
         run(Stingy, SMALL)
 
 
-@pytest.mark.parametrize(
-    ("changes", "code"),
-    [
-        ({"faults": [{"name": "crash", "peers": [2]}]}, "never_joined"),
-        ({"contracts.reveal_s": 30, "chain.finality_blocks": 64}, "deadline_before_finality"),
-    ],
-)
-def test_a_run_tells_of_peers_that_never_stake_and_of_a_deadline_before_finality(attacked, changes, code):
-    assert code in set(codes(run("committee", SMALL, changes, {"protocol.steps": 1}))) - set(codes(attacked))
+def test_a_run_tells_of_peers_that_never_stake(attacked):
+    crashed = run("committee", SMALL, {"faults": [{"name": "crash", "peers": [2]}], "protocol.steps": 1})
+    assert "never_joined" in set(codes(crashed)) - set(codes(attacked))
+
+
+def test_a_deadline_before_finality_is_refused():
+    with pytest.raises(UserError, match=r"contracts\.reveal_s.*to become final"):
+        run("committee", SMALL, {"contracts.reveal_s": 30, "chain.finality_blocks": 64})
 
 
 def test_figures_have_each_sides_earnings_and_the_downloads():

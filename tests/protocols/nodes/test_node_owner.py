@@ -39,7 +39,7 @@ def test_the_owner_sets_up_the_contract_and_the_store(pattern):
     result = run(owned(serve, body, pattern=pattern, has_store=True), SHORT)
     assert recorded(result) == pytest.approx([1] * 2 * N)
     assert [row["sender"] for row in result.events] == [-1]
-    assert not {"owner_cut_off", "reverted", "timed_out"} & set(codes(result))
+    assert not {"reverted", "timed_out"} & set(codes(result))
 
 
 def test_the_owner_follows_the_steps_and_makes_its_last_payouts():
@@ -53,17 +53,25 @@ def test_the_owner_follows_the_steps_and_makes_its_last_payouts():
     result = run(owned(serve), SHORT)
     assert recorded(result) == pytest.approx([2.1])
     assert [(row["calls"], row["failed"]) for row in result.calls] == [(8, 0)]
-    assert "owner_cut_off" not in codes(result)
 
 
-def test_an_owner_that_never_ends_is_cut_off_with_a_notice():
+def test_an_owner_that_never_ends_adds_no_time_to_the_run():
     def serve(node):
         while True:
             yield from node.sleep(5)
 
     result = run(owned(serve), SHORT)
     assert result.completed
-    assert "owner_cut_off" in codes(result)
+    assert result.simulated_s == pytest.approx(run(owned(lambda node: node.sleep(1)), SHORT).simulated_s)
+
+
+def test_an_owner_that_sends_transactions_for_ever_is_refused():
+    def serve(node):
+        while True:
+            yield from node.receipt(node.submit("gate", "open", b""))
+
+    with pytest.raises(UserError, match=r"end its loop when self\.step reaches"):
+        run(owned(serve), SHORT)
 
 
 @pytest.mark.parametrize(

@@ -107,7 +107,7 @@ SYNONYMS: Mapping[str, str] = {
     "huber": "HuberLoss",
     "float32": "fp32 f32",
     "float16": "fp16 f16",
-    "int8": "QSGD",
+    "stochastic": "QSGD",
     "bfloat16": "bf16",
 }
 """What others call the same thing, by our name. A synonym counts only where our name is one of the choices.

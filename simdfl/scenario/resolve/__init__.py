@@ -39,7 +39,7 @@ def resolved(tree: Tree, notices: list[Notice]) -> Tree:
     """
     find_files(tree)
     seal_samples(tree.value)
-    plain = written_out(tree, notices)
+    plain = written_out(tree)
     notices += check_optimiser_objects(tree, plain)
     write_out_recipe(plain)
     assign_roles(plain, tree.former)

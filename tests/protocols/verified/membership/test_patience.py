@@ -5,7 +5,6 @@ from functools import cache, partial
 import pytest
 
 import simdfl
-from simdfl.notices import as_notice
 from simdfl.peers.behaviour import Byzantine
 from simdfl.results.text.headline import finding
 from tests.protocols.verified.membership.test_grace import GRACE, JOB, WHOLE, is_unharmed, job, notice
@@ -170,14 +169,9 @@ def test_recurring_fallbacks_name_the_compression_that_needs_no_sum():
     assert "stochastic" in notice(job(GRACE, stallers("sabotage")), "fallbacks")
 
 
-def test_qsgd_is_int8_with_a_notice():
+def test_qsgd_rounds_stochastically():
     changes = {"protocol.steps": 2, "protocol.name": "all_reduce"}
     theirs, ours = (
-        simdfl.simulate("quick", changes | {"learning.compression.name": n}) for n in ("qsgd", "int8")
+        simdfl.simulate("quick", changes | {"learning.compression.name": n}) for n in ("qsgd", "stochastic")
     )
     assert theirs.figures["trace_digest"] == ours.figures["trace_digest"]
-    said = [
-        [each.key for each in map(as_notice, run.notices) if each.code == "inexact_name"]
-        for run in (theirs, ours)
-    ]
-    assert said == [["learning.compression.name"], []]

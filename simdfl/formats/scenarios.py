@@ -36,6 +36,12 @@ def upgrade(settings: Settings) -> list[Notice]:
         A sentence for each setting that is not simulated as it was written.
     """
     _add_spare_steps(settings)
+    differences = _from_old_keys(settings)
+    _free_former_defaults(settings)
+    return differences
+
+
+def _from_old_keys(settings: Settings) -> list[Notice]:
     privacy = value_at(settings, ("learning", "privacy"))
     if not (settings.keys() >= SECTIONS and isinstance(privacy, dict) and {"partition", "alpha"} <= set(privacy)):
         return []
@@ -61,6 +67,18 @@ def _add_spare_steps(settings: Settings) -> None:
     others = frozen()["job"]["protocol"].keys() - {"spare_steps"}
     if settings.keys() >= SECTIONS and isinstance(protocol, dict) and protocol.keys() >= others:
         protocol.setdefault("spare_steps", 0)
+
+
+def _free_former_defaults(settings: Settings) -> None:
+    """Read as unstated what earlier releases wrote out as their defaults, where a stated value may be refused."""
+    gossip = value_at(settings, ("protocol", "gossip"))
+    if not settings.keys() >= SECTIONS or value_at(gossip, ["order"]) in (None, "auto"):
+        return
+    protocols = str([value_at(settings, ("protocol", "name")), settings.get("baselines")])
+    if gossip["order"] == "combine_and_adapt" and "gossip_sgd" not in protocols:
+        del gossip["order"]
+    if value_at(dp := value_at(settings, ("learning", "privacy", "dp")), ["delta"]) == 1e-5:
+        dp["delta"] = None
 
 
 def _drop_idle_keys(settings: Settings) -> None:

@@ -87,4 +87,9 @@ def recipe_sheet(data: Mapping[str, Any]) -> Sheet | None:
         note += " Peers begin each round without moments."
     if recipe.get("clip"):
         note += f" Local gradients are clipped to the norm {recipe['clip']:g}."
+    for one in recipe["optimisers"]:
+        if isinstance(one.get("eps"), int | float):
+            note += f" Along {one['along']}, {one['name']} has eps {one['eps']:g}."
+    if samples := recipe.get("calibration_samples"):
+        note += f" BatchNorm's running statistics are computed from {samples:,} training samples, not averaged."
     return Sheet("recipe", "Recipe", RECIPE_HEADINGS, rows, (False, False, False, True, True), note)

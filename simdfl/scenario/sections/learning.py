@@ -286,8 +286,14 @@ class DifferentialPrivacy(Section):
         le=1e6,
         description="In place of epsilon: standard deviation of the noise on a sum, over clip; 0 only clips.",
     )
-    delta: Annotated[float, _WITHOUT_NOISE] = Field(
-        default=1e-5, ge=1e-12, lt=1, description="The delta at which epsilon holds, no unit."
+    delta: Annotated[float | None, _WITHOUT_NOISE] = Field(
+        default=None,
+        ge=1e-12,
+        lt=1,
+        description=(
+            "The delta at which epsilon holds, no unit; null: 1e-5, or for 100,000 samples or clients and more "
+            "the greatest power of ten below 1 over their number."
+        ),
     )
 
     @model_validator(mode="after")

@@ -5,8 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 
-import numpy as np
-
 from simdfl.learning.engine.gradients import Evaluation
 from simdfl.learning.modules.ways import export_notices
 from simdfl.notices import EXPLODED_UNDER_ATTACK, Notice
@@ -41,7 +39,6 @@ def health_notices(world: World, final: FinalModel) -> Iterator[Notice]:
     model = training.engine.model
     yield from export_notices(model, final.params, training.engine.dataset)
     guessing = math.log(model.n_classes) if world.scenario.learning.loss.name == "cross_entropy" else first.loss
-    is_only_personal = bool(observer.personal_models) and np.array_equal(final.params, training.genesis.params)
     if final.loss > EXPLOSION * max(abs(first.loss), guessing):
         yield (
             EXPLODED_UNDER_ATTACK
@@ -52,7 +49,6 @@ def health_notices(world: World, final: FinalModel) -> Iterator[Notice]:
         not is_attacked
         and world.scenario.learning.optimiser.learning_rate
         and 2 * len(skipped_steps(world) or ()) < len(observer.steps)  # else their notice names the cause
-        and not is_only_personal
         and not _has_learned(world, first, final, guessing)
     ):
         yield Notice(

@@ -8,12 +8,16 @@ from typing import Any
 import numpy as np
 
 from simdfl.data.dataset import Dataset
+from simdfl.errors import UserError
+from simdfl.learning.default_parameters import add_default_parameters
+from simdfl.learning.engine.calibration import CALIBRATION_SAMPLES
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.optimisation.schedules import make_schedule, rate_at
 from simdfl.notices import Notice
 from simdfl.plugins.protocols import traits_of
 from simdfl.scenario import Scenario
 from simdfl.scenario.rates import LOCAL, optimisers_of
+from simdfl.support.trees import value_at
 
 DROP_LAST = "learning.local_steps.drop_last"
 MOST_RATES = 200
@@ -30,6 +34,11 @@ def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
     learning, rounds = scenario.learning, scenario.learning.local_steps
     if rounds is None or not rounds.epochs or rounds.drop_last is not None or True not in data.drop_last:
         return scenario
+    if len(data.drop_last) > 1 and learning.batch_size != "full":
+        raise UserError(
+            f"{DROP_LAST}: only some of the training loaders drop their last batch, and all peers follow one "
+            "recipe; set it to true or false"
+        )
     rounds = rounds.model_copy(update={"drop_last": True})
     return scenario.model_copy(update={"learning": learning.model_copy(update={"local_steps": rounds})})
 
@@ -52,20 +61,6 @@ def early_ends(scenario: Scenario) -> Iterator[Notice]:
             )
 
 
-def last_batches(scenario: Scenario, engine: GradientEngine) -> Iterator[Notice]:
-    """Yield where ``drop_last`` is not what torch would do."""
-    size = engine.batching.size
-    if not (engine.batching.drops_last and engine.batching.by_epochs and size):
-        return
-    if len(engine.dataset.drop_last) > 1:
-        yield Notice(
-            f"Only some loaders drop their last batch, and {DROP_LAST} holds for all.", "last_batch", DROP_LAST
-        )
-    if any(engine.samples_of(peer) < size for peer in range(scenario.peers.count)):
-        sentence = f"Despite {DROP_LAST}, a peer with under {size:,} samples trains on its one short batch."
-        yield Notice(sentence, "last_batch", DROP_LAST)
-
-
 def _rates(key: str, optimiser: Any, steps: int) -> list[float]:
     """Return an optimiser's rates from the first step to the last; one number if it is constant."""
     if optimiser.schedule.name == "constant":
@@ -81,6 +76,8 @@ def recipe_figures(scenario: Scenario, engine: GradientEngine) -> dict[str, Any]
         scenario.learning.local_steps,
         traits_of(scenario.protocol.name),
     )
+    settings = scenario.model_dump(include={"learning"})
+    add_default_parameters(settings["learning"])
     optimisers = []
     for key, optimiser in optimisers_of(scenario).items():
         rates = _rates(key, optimiser, steps)
@@ -90,12 +87,15 @@ def recipe_figures(scenario: Scenario, engine: GradientEngine) -> dict[str, Any]
                 "along": "gradients" if key == LOCAL or rounds is None else "rounds' updates",
                 "name": optimiser.name.rpartition(":")[2],
                 "rates": [f"{rate:.3g}" for rate in (rates[0], rates[-1])],
+                "eps": value_at(settings, (*key.split("."), "params", "eps")),
             }
         )
     records = np.mean([engine.batching.records(engine.samples_of(peer)) for peer in range(scenario.peers.count)])
     samples = float(records) * (engine.local_steps.stretches if engine.local_steps else 1)
     figures = {"optimisers": optimisers, "steps": steps, "peers": scenario.sampled_count or scenario.peers.count}
     figures |= {"batch_size": scenario.learning.batch_size, "epochs_an_update": samples / engine.dataset.n_train}
+    if engine.model.has_statistics:
+        figures["calibration_samples"] = min(CALIBRATION_SAMPLES, engine.dataset.n_train)
     if rounds is None:
         return figures
     period = scenario.protocol.replay_steps if traits.is_checked else 0

@@ -30,7 +30,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import replay_steps, replays_moments
 from simdfl.scenario.manifest_settings import learning_rate
-from simdfl.simulation.assembly.recipe import early_ends, last_batches, with_loaders_drop_last
+from simdfl.simulation.assembly.recipe import early_ends, with_loaders_drop_last
 
 FIXED_SIZE_NOTICE = (
     "learning.compression: an update of the nominal model is charged as few bytes as one of the real model; "
@@ -48,7 +48,7 @@ def with_recipe_of_data(
     """Return scenario and training with what the data add; `placed` has the data's users at their peers."""
     if (placed := with_loaders_drop_last(placed, training.engine.dataset)) is not scenario:
         scenario, training = placed, make_training(placed, byzantine, rng)
-    for notice in (*early_ends(scenario), *last_batches(scenario, training.engine)):
+    for notice in early_ends(scenario):
         notify(notice)
     return scenario, training
 

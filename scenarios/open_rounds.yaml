@@ -75,8 +75,9 @@ baselines:
     protocol.rule: {name: mean, params: {}, then: null}
   attack_free:
     adversaries: []
-  # The twin keeps its residuals and moments throughout.
+  # The twin restarts its residuals and moments when the verified job does.
   unverified:
     protocol.name: all_reduce
+    protocol.replay_steps: 8
     protocol.rule: {name: mean, params: {}, then: null}
     adversaries: []

@@ -6,7 +6,7 @@ takes longer, and that is the price of assurance in time. The sweep ``overhead``
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -103,20 +103,11 @@ def _rows(name: str, found: Plan, done: dict[str, Done]) -> Iterator[dict[str, A
             "sweep": name,
             **setting(runs[0].scenario),
             "seeds": len(verified),
-            "unverified_s": float(np.mean([round_s(twin["steps"]) for twin in twins])),
-            "verified_s": float(np.mean([round_s(run["steps"]) for run in verified])),
+            "unverified_s": float(np.mean([twin["figures"]["step_s"] for twin in twins])),
+            "verified_s": float(np.mean([run["figures"]["step_s"] for run in verified])),
             "gas": float(np.mean([run["figures"]["gas"] for run in verified])),
             "detection_probability": verified[0]["figures"]["detection_probability"],
         }
-
-
-def round_s(steps: Sequence[dict[str, Any]]) -> float:
-    """Return how long a round takes; not the first two, as remainders are fetched from the third on.
-
-    >>> round_s([{"finished_s": end_s} for end_s in (100, 110, 130, 150)])
-    20.0
-    """
-    return float(steps[-1]["finished_s"] - steps[1]["finished_s"]) / (len(steps) - 2)
 
 
 def setting(scenario: Scenario) -> dict[str, Any]:

@@ -20,8 +20,6 @@ TRIALS = 1
 AXES = ["job", "assurance"]
 JOBS = ["mostly computes", "open_training", "mostly sends", "tiny"]
 """The other rows of the sweep are conditions of ``open_training``."""
-FIRST_STEPS = 2
-"""Steps that are left out of the means: no checks delay them yet."""
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
@@ -29,7 +27,8 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
     rows = []
     for run, ours, twin in runs_with_twins(plan(NAME, trials, seed), cache):
         row = {axis: run.varied[f"variants.{axis}"] for axis in AXES}
-        row |= _pace(ours) | {f"twin_{name}": value for name, value in _pace(twin).items()}
+        for prefix, result in (("", ours), ("twin_", twin)):
+            row |= {prefix + name: result["figures"][name] for name in ("step_s", "speed_up")}
         row["step_ratio"] = row["step_s"] / row["twin_step_s"]
         row["work_ratio"] = _work_s(ours) / _work_s(twin)
         row["escape_probability"] = 1 - ours["figures"]["detection_probability"]
@@ -40,14 +39,6 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
 def _work_s(result: dict[str, Any]) -> float:
     """Return how long an honest peer's device is busy in a step, checks included."""
     return float(result["figures"]["gradient_work_s"] + result["figures"]["extra_work_s"])
-
-
-def _pace(result: dict[str, Any]) -> dict[str, float]:
-    """Return the mean time of a run's later steps, and the speed-up at that pace."""
-    ends_s = [step["finished_s"] for step in result["steps"][FIRST_STEPS - 1 :]]
-    step_s = (ends_s[-1] - ends_s[0]) / (len(ends_s) - 1)
-    alone_s = result["figures"]["speed_up"] * result["figures"]["step_s"]
-    return {"step_s": step_s, "speed_up": alone_s / step_s}
 
 
 def draw(table: pd.DataFrame) -> Figure:

@@ -17,17 +17,11 @@ from rich.console import Console
 
 from benchmarks.figures.claim import markdown, plan
 from simdfl.errors import UserError
-from simdfl.execution.jobs import run_jobs
-from simdfl.execution.result_cache import ResultCache
 from simdfl.execution.sweep import Done, run_sweep
 from simdfl.results.metrics.overhead import given_target, ratios
 from simdfl.results.sweeps.cost_split import COSTS, split_costs
 from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
-from simdfl.scenario import Scenario, scenario_digest
-from simdfl.scenario.sections import CompressionConfig
 from simdfl.scenario.sweeps.points import Plan, PlannedRun
-from simdfl.scenario.twin import unverified_twin
-from simdfl.simulation import build
 
 NAME, PAGE = "cost_of_verification", "results/cost"
 TRIALS = 1
@@ -45,12 +39,10 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
     """Return a row per point, with means over seeds; `cache` is the sweep's folder, and what it lacks is run."""
     planned = plan(NAME, trials, seed)
     finished = runs_with_twins(planned, cache)
-    int8_s = int8_times_s(planned, cache)
     rows = []
     for run, ours, twin in finished:
         row = {axis: run.varied[f"variants.{axis}"] for axis in AXES}
         row["time_ratio"] = ours["steps"][-1]["finished_s"] / twin["steps"][-1]["finished_s"]
-        row["int8_time_ratio"] = ours["steps"][-1]["finished_s"] / int8_s[run.key] if run.key in int8_s else None
         row["time_to_target_ratio"] = ratios(ours, twin, given_target(run.scenario.output))[
             "time_to_target_ratio"
         ]
@@ -78,23 +70,6 @@ def runs_with_twins(planned: Plan, cache: Path) -> list[tuple[PlannedRun, Done, 
     return finished
 
 
-def int8_times_s(planned: Plan, cache: Path) -> dict[str, float]:
-    """Return, by each run with top-k, how long its twin takes with int8, which suits all-reduce better."""
-    twins = {}
-    for run in planned.runs:
-        if run.scenario.learning.compression.name == "top_k":
-            learning = run.scenario.learning.model_copy(update={"compression": CompressionConfig(name="int8")})
-            twins[run.key] = unverified_twin(run.scenario.model_copy(update={"learning": learning}))
-    jobs = {scenario_digest(twin): twin for twin in twins.values()}
-    with ResultCache(cache / "int8.sqlite") as kept:
-        done = run_jobs(_time_job, jobs, title="twins with int8", kept=kept, console=Console())
-    return {key: done[scenario_digest(twin)]["finished_s"] for key, twin in twins.items()}
-
-
-def _time_job(scenario: Scenario) -> dict[str, float]:
-    return {"finished_s": build(scenario).run().steps[-1]["finished_s"]}
-
-
 def draw(table: pd.DataFrame) -> Figure:
     """Return the map: the job's time over its twin's by peers and links, for each protocol and kind of update."""
     figure = Figure(figsize=(7.2, 7.6), layout="constrained")
@@ -104,11 +79,8 @@ def draw(table: pd.DataFrame) -> Figure:
     for axes, ((training, updates), rows) in zip(panels.flat, table.groupby(AXES[:2], sort=False)):
         cells = rows.pivot_table("time_ratio", "peers", "links").loc[peers, links].to_numpy()
         axes.pcolormesh(cells, cmap=colours, norm=norm, edgecolors="white", linewidth=1.5)
-        to_int8 = rows.set_index(["peers", "links"])["int8_time_ratio"]
         for (row, column), ratio in np.ndenumerate(cells):
             text, weight = f"{ratio:.{2 if ratio < COSTLY else 1}f}", "bold" if ratio < CHEAP else "normal"
-            if not np.isnan(other := to_int8[peers[row], links[column]]):
-                text += f" ({other:.2f})"
             axes.text(column + 0.5, row + 0.5, text, ha="center", va="center", weight=weight)
         axes.set_xticks(np.arange(len(links)) + 0.5, links)
         axes.set_yticks(np.arange(len(peers)) + 0.5, peers)
@@ -118,7 +90,7 @@ def draw(table: pd.DataFrame) -> Figure:
         axes.tick_params(length=0)
     figure.supylabel("peers", size="medium")
     handles = [Patch(color=colour, label=label) for label, colour in BANDS.items()]
-    title = "time of the whole job, as a multiple of unverified all-reduce (in brackets: of that with int8)"
+    title = "time of the whole job, as a multiple of unverified all-reduce"
     figure.legend(handles=handles, title=title, loc="outside lower center", ncols=len(BANDS), frameon=False)
     return figure
 

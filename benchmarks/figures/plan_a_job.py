@@ -42,7 +42,7 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
                 "worst_step_s": figures["worst_step_s"],
                 "escape_probability": float(1 - found),
                 "stake_eth": stake_wei / ETHER,
-                "fees_eth": int(figures["fees_wei"]) / ETHER,
+                "fees_eth": figures["fees_eth"],
             }
         )
     return pd.DataFrame(rows).groupby("design", sort=False).mean().reset_index()

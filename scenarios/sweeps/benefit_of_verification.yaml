@@ -12,6 +12,7 @@ base:
   name: benefit_of_verification
   protocol: {name: parameter_server, steps: 120, verification: sampled}  # a variant states each defence
   peers: {count: 10}
+  contracts: {assumed_byzantine: 3}  # every defence expects three attackers, even if there are none
   learning:
     partition: {name: dirichlet, params: {alpha: 0.3}}
     model: {name: mlp, params: {hidden: [32]}}
@@ -39,23 +40,23 @@ variants:
         - {name: sign_flip, count: 1, start_step: 65, params: {scale: 5}}
         - {name: sign_flip, count: 1, start_step: 100, params: {scale: 5}}
   defence:
-    # A trusted server. It expects three attackers even if there are none, as the verified protocol does.
+    # A trusted server.
     mean: {protocol.rule: {name: mean}}
-    Multi-Krum: {protocol.rule: {name: multi_krum, params: {f: 3}}}
-    NNM + trimmed mean: {protocol.rule: {name: nnm, params: {f: 3}, then: {name: trimmed_mean, params: {f: 3}}}}
+    Multi-Krum: {protocol.rule: {name: multi_krum}}
+    NNM + trimmed mean: {protocol.rule: {name: nnm, then: {name: trimmed_mean}}}
     centered clipping: {protocol.rule: {name: centered_clip, params: {tau: 1.3}}}
-    Phocas: {protocol.rule: {name: phocas, params: {f: 3}}}
+    Phocas: {protocol.rule: {name: phocas}}
     SignGuard: {protocol.rule: {name: sign_guard}}
     FLAME: {protocol.rule: {name: flame}}
     FLTrust: {protocol.rule: {name: fltrust}}
     # Checkers need public data, and with these a server could as well hand out IID batches.
     mean, IID: {protocol.rule: {name: mean}, learning.partition: null}
-    Multi-Krum, IID: {protocol.rule: {name: multi_krum, params: {f: 3}}, learning.partition: null}
+    Multi-Krum, IID: {protocol.rule: {name: multi_krum}, learning.partition: null}
     NNM + trimmed mean, IID:
-      protocol.rule: {name: nnm, params: {f: 3}, then: {name: trimmed_mean, params: {f: 3}}}
+      protocol.rule: {name: nnm, then: {name: trimmed_mean}}
       learning.partition: null
     centered clipping, IID: {protocol.rule: {name: centered_clip, params: {tau: 1.3}}, learning.partition: null}
-    Phocas, IID: {protocol.rule: {name: phocas, params: {f: 3}}, learning.partition: null}
+    Phocas, IID: {protocol.rule: {name: phocas}, learning.partition: null}
     SignGuard, IID: {protocol.rule: {name: sign_guard}, learning.partition: null}
     FLAME, IID: {protocol.rule: {name: flame}, learning.partition: null}
     FLTrust, IID: {protocol.rule: {name: fltrust}, learning.partition: null}
@@ -66,20 +67,17 @@ variants:
       protocol: {name: btard, validators: 2, clip_radius: 1.3}
     verified:
       protocol: {name: verified, validators: 2, clip_radius: 1.3}
-      contracts.assumed_byzantine: 3
       beacon.group: ideal
+    # Undone steps are repeated, so that all models have 120 updates.
     verified, rollback:
-      protocol: {name: verified, validators: 2, clip_radius: 1.3, rollback_steps: auto}
-      contracts.assumed_byzantine: 3
+      protocol: {name: verified, validators: 2, clip_radius: 1.3, rollback_steps: auto, spare_steps: 240}
       beacon.group: ideal
     verified, checks:
-      protocol: {name: verified, validators: 2, checks: all, clip_radius: 1.3, rollback_steps: auto}
-      contracts.assumed_byzantine: 3
+      protocol: {name: verified, validators: 2, checks: all, clip_radius: 1.3, rollback_steps: auto, spare_steps: 240}
       beacon.group: ideal
     # With rollbacks, but without checks, which need public data. Only validators need others' samples, so the
     # server and the committee need no such row.
     verified, private:
-      protocol: {name: verified, validators: 2, clip_radius: 1.3, rollback_steps: auto}
-      contracts.assumed_byzantine: 3
+      protocol: {name: verified, validators: 2, clip_radius: 1.3, rollback_steps: auto, spare_steps: 240}
       beacon.group: ideal
       learning.privacy.data: private

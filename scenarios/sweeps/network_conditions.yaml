@@ -62,7 +62,7 @@ variants:
     verified, checkers:
       protocol: {validators: 0, checks: 3, exchange: partitioned, rollback_steps: auto}
       contracts: {absence: pause, grace_percent: 25}
-    # That of open_training_quantised. Its twin sends three bits a value too.
+    # That of open_training_quantised.
     verified, quantised:
       protocol: {validators: 0, checks: 3, rollback_steps: auto}
       contracts: {absence: pause, grace_percent: 25}

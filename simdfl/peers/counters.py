@@ -27,6 +27,8 @@ class Counters:
     """By step, the other peers whose gradients it has recomputed while it was online."""
     unfinished_checks: int = 0
     """The queued checks that have not ended while a challenge was still possible."""
+    checked_s: dict[int, float] = field(default_factory=dict)
+    """By step, when it ended the checks that it had queued in that step."""
     most_replicas: int = 0
     """The most residuals and moments of other peers that it has held at once, counted by contributor."""
     fitting_checks: list[float] = field(default_factory=list)

@@ -223,9 +223,10 @@ _CHECKED_KEYS = WAITING_KEYS | {
     *("topology", "network.gossip", "learning.compression.error_feedback", "learning.local_steps.moments"),
 }
 _BASELINE_KEYS = UNCHECKED_KEYS | {"learning.compression.error_feedback"}
+_TOLERANCE_KEYS = frozenset({"contracts.assumed_byzantine"})
 _STAKE_KEYS = frozenset({"contracts.deposit_wei", "contracts.reward_wei"})
 BEACON_KEYS = frozenset({"beacon.scheme", "beacon.group", "beacon.threshold_percent", "beacon.paired"})
-_SERVER_KEYS = frozenset({"protocol.participation", "protocol.download"})
+_SERVER_KEYS = _TOLERANCE_KEYS | {"protocol.participation", "protocol.download"}
 _GOSSIP = Traits(
     sends="models",
     has_own_models=True,
@@ -268,6 +269,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             twin="all_reduce",
             keys=_CHECKED_KEYS
             | _STAKE_KEYS
+            | _TOLERANCE_KEYS
             | BEACON_KEYS
             | {"protocol.exchange", "protocol.rollback_steps", "protocol.checks", "protocol.replay_steps"}
             | {"protocol.spare_steps", "protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
@@ -297,7 +299,12 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
     ),
     "all_reduce": (
         "simdfl.simulation.setups.baseline:AllReduce",
-        Traits(pattern="all", sends="parts", keys=_BASELINE_KEYS, decisions=OF_SENDERS | OF_AGGREGATORS),
+        Traits(
+            pattern="all",
+            sends="parts",
+            keys=_BASELINE_KEYS | _TOLERANCE_KEYS | {"protocol.replay_steps"},
+            decisions=OF_SENDERS | OF_AGGREGATORS,
+        ),
     ),
     "parameter_server": (
         "simdfl.simulation.setups.baseline:ParameterServerSetup",

@@ -83,7 +83,7 @@ class AllReducePeer(BaselinePeer):
         own_weights.flags.writeable = False
         right = self._session.aggregate(step, arrived, n, own_root, model=own_weights)
         values = self.behaviour.aggregate(turn, right)
-        aggregate = make_aggregate(self.job.training.packing.pass_on_sum(bounded(values)))
+        aggregate = make_aggregate(self.job.training.packing.pass_on_sum(bounded(values), n, sizes.nominal))
         size = self.job.training.sum_bytes(n, aggregate.values.size, n)
         message = Message("VALUE", step, self.index, aggregate, size, Traffic.GRADIENT)
         receivers = [peer for peer in own_first(range(n), self.index) if self.sends_aggregate(turn, peer)]

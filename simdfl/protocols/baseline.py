@@ -128,7 +128,8 @@ class BaselinePeer(Peer):
         self.job.training.release(self.state.handle, batch_seed(self.job.randomness(step), step, self.index))
         with np.errstate(over="ignore"):
             gradient = np.asarray(self.behaviour.gradient(self.turn(step)), dtype=np.float32)
-        gradient, self._left_out = self.job.training.packing.pass_on(gradient, self._left_out)
+        residual = b"" if self.job.training.restarts(step) else self._left_out
+        gradient, self._left_out = self.job.training.packing.pass_on(gradient, residual)
         self.show_gradient(step, gradient)
         return gradient
 

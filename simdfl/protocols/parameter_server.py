@@ -108,12 +108,17 @@ class ParameterServer(Actor):
 
     def _as_downloaded(self, aggregate: np.ndarray) -> np.ndarray:
         """Return the aggregate (d,) as the clients decode it."""
-        return self._job.training.packing.pass_on_sum(aggregate)
+        training = self._job.training
+        return training.packing.pass_on_sum(aggregate, self._terms(), training.sizes.nominal)
+
+    def _terms(self) -> int:
+        """Return of how many messages the aggregate is a sum; noise makes it dense, however sparse these are."""
+        training = self._job.training
+        is_noised = training.central_noise is not None and training.central_noise.gaussian.multiplier > 0
+        return training.sizes.nominal if is_noised else self._job.n_peers
 
     def _send(self, step: int, content: tuple[np.ndarray, bytes]) -> None:
         """Send the aggregate to all."""
         job, host = self._job, self._network.host
-        noise = job.training.central_noise
-        is_dense = noise is not None and noise.gaussian.multiplier > 0  # however sparse the updates were
-        size = job.training.sum_bytes(job.training.sizes.nominal if is_dense else job.n_peers, content[0].size)
+        size = job.training.sum_bytes(self._terms(), content[0].size)
         self._network.send_each(Message("MODEL", step, host, content, size, Traffic.GRADIENT), range(job.n_peers))

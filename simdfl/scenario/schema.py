@@ -98,6 +98,12 @@ class Scenario(Section):
         return sum(group.size(self.peers.count) for group in self.adversaries)
 
     @property
+    def expected_byzantine(self) -> int:
+        """Return how many Byzantine peers an aggregator is set up for: as assumed, or else the true number."""
+        assumed = self.contracts.assumed_byzantine
+        return self.byzantine_count if assumed is None else assumed
+
+    @property
     def sampled_count(self) -> int | None:
         """Return the number of clients that a server samples for each round; None without client sampling."""
         share = self.protocol.participation
@@ -271,7 +277,7 @@ def check_assumption(scenario: Scenario) -> None:
     """Refuse a job that is to tolerate more Byzantine peers than leave an honest majority of contributors."""
     n, m, b = scenario.peers.count, scenario.validators, scenario.contracts.assumed_byzantine
     most = max(0, (n - m - 1) // 2)
-    if b is not None and b > most and protocol_traits(scenario).uses("contracts.assumed_byzantine"):
+    if b is not None and b > most and protocol_traits(scenario).has_stakes:
         raise mistake(
             f"{b} Byzantine peers could be half of the contributors (n={n}, validators={m}); use at most {most}",
             ("contracts", "assumed_byzantine"),

@@ -1,7 +1,7 @@
 """The twin of a scenario: the same training on the same network and seed, by plain all-reduce.
 
 Overhead is a ratio to it. It has no attackers, as it would not survive them, but it keeps the faults of honest
-peers, which belong to the conditions.
+peers, which belong to the conditions, and the restarts of a job with replays, which belong to the method.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from pydantic import BaseModel
 
 from simdfl.plugins.protocols import SHIPPED, Traits, traits_if_valid
-from simdfl.scenario.applicability import protocol_traits
+from simdfl.scenario.applicability import protocol_traits, replay_steps
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.inert_keys import inert_keys
 from simdfl.scenario.schema import Scenario, scenario_digest
@@ -22,6 +22,8 @@ TWIN = "unverified twin"
 """The name under which it runs; no baseline's name has a space."""
 PROTOCOL = "all_reduce"
 """Of a twin, unless the scenario's protocol declares another."""
+OF_DEFENCES = ("learning.privacy.leakage", "protocol.verification", "contracts.assumed_byzantine")
+"""Keys that a twin's protocol may read, but that concern attacks and not the training."""
 MOST_PEERS = 128
 LARGE_MODELS = ("resnet18", "pretrained")
 """With more peers, or with one of these models, a twin takes minutes or hours, and is run only on request."""
@@ -35,14 +37,15 @@ def unverified_twin(scenario: Scenario) -> Scenario:
     ('all_reduce', None, 0.1)
     """
     trained = _without_unused(scenario, "learning.")  # what the scenario ignores, its twin must not use
-    for key in ("learning.privacy.leakage", "protocol.verification", *dict(derived_values(scenario))):
+    for key in (*OF_DEFENCES, *dict(derived_values(scenario))):
         trained = _reset(trained, key.split("."))
     if trained.learning.privacy.has_central_noise:  # it goes with the server
         trained = _reset(trained, ("learning", "privacy", "dp"))
     if _twin_protocol(scenario) in SHIPPED:  # an own twin may share its protocol's parameters
         trained = _reset(trained, ("protocol", "params"))
+    protocol = {"name": _twin_protocol(scenario), "rule": RuleConfig(), "replay_steps": _restarts(scenario)}
     changes = {
-        "protocol": trained.protocol.model_copy(update={"name": _twin_protocol(scenario), "rule": RuleConfig()}),
+        "protocol": trained.protocol.model_copy(update=protocol),
         "network": trained.network.model_copy(update={"server": None}),
         "adversaries": (),
         "turns": _faults_among(trained.turns),
@@ -92,6 +95,12 @@ def _traits(scenario: Scenario) -> Traits:
 
 def _twin_protocol(scenario: Scenario) -> str:
     return _traits(scenario).twin or PROTOCOL
+
+
+def _restarts(scenario: Scenario) -> int:
+    """Return the period after which a scenario's peers restart their state, and so its twin's; 0 for never."""
+    period = replay_steps(scenario) if _traits(scenario).uses("protocol.replay_steps") else 0
+    return period if period < scenario.protocol.steps else 0
 
 
 def _faults_among(turns: Sequence[PeerTurn]) -> tuple[PeerTurn, ...]:

@@ -83,7 +83,7 @@ class Job:
         """Return the transfers of a step in which one peer may validate in place of contributing."""
         n, dense = self.n, 4 * self.parameters
         update = BYTES_PER_VALUE[self.compression] * self.parameters
-        total = min(dense, n * update) if self.compression == "top_k" else update
+        total = min(dense / 4, n * update) if self.compression == "top_k" else update
         pairs = list(permutations(range(n), 2))
         sent = [pair for pair in pairs if pair[0] != validator]
         arcs = list(self.graph.to_directed().edges)

@@ -9,9 +9,10 @@ Karimireddy et al., "Error feedback fixes SignSGD and other gradient compression
 
 from __future__ import annotations
 
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
@@ -54,9 +55,13 @@ class Compression(ABC):
         """Return whether sums of messages are packed again on their way back; all-reduce packs partitions."""
         return False
 
+    def sum_encoding(self, size: int, messages: int) -> Compression:
+        """Return the encoding of a dense sum of messages of `size` values."""
+        return self if self.packs_sums() else Whole()
+
     def sum_bytes(self, size: int, messages: int) -> int:
-        """Return the size of a sum of messages: one float32 vector or all messages, whichever is smaller."""
-        return self.size_bytes(size) if self.packs_sums() else min(4 * size, messages * self.size_bytes(size))
+        """Return the size of a sum of messages: one dense vector or all messages, whichever is smaller."""
+        return min(self.sum_encoding(size, messages).size_bytes(size), messages * self.size_bytes(size))
 
 
 @dataclass(frozen=True)
@@ -163,6 +168,15 @@ class Stochastic(Compression):
         require_within("stochastic.bits", self.bits, 2, 8)
         require_within("stochastic.chunk", self.chunk, 1, 2**24)
 
+    def sum_encoding(self, size: int, messages: int) -> Compression:
+        """Return this encoding with one more bit for each fourfold number of messages, up to 8 bits.
+
+        A mean of four messages has half their rounding error, so this rounding adds no more than the mean has.
+        """
+        extra_bits = math.ceil(math.log2(max(1, messages)) / 2)
+        finer = replace(self, bits=min(8, self.bits + extra_bits))
+        return min(finer, Int8(), key=lambda encoding: encoding.size_bytes(size))
+
     def pack(self, values: np.ndarray) -> bytes:
         """Return each chunk's largest magnitude, rounded up to bfloat16, and behind them the levels."""
         size = len(values)
@@ -227,6 +241,10 @@ class TopK(Compression):
         require_within("top_k.chunk", self.chunk, 1, 2**16)
         require_within("top_k.keep", self.keep, 1, self.chunk)
         require_within("top_k.bits", self.bits, 1, 8)
+
+    def sum_encoding(self, size: int, messages: int) -> Compression:
+        """Return 8 bits a value: the sum of many updates is dense, and no more exact than their levels."""
+        return Int8()
 
     def pack(self, values: np.ndarray) -> bytes:
         """Return a range of magnitudes for each chunk, then the indices and levels of the kept values."""
@@ -405,11 +423,16 @@ class Packing:
         decoded: np.ndarray = known + self.pass_on(model - known)[0]
         return decoded
 
-    def pass_on_sum(self, total: np.ndarray) -> np.ndarray:
-        """Return a sum of updates, or a partition of it, as its receiver decodes it."""
-        if not self.compression.packs_sums():
+    def pass_on_sum(self, total: np.ndarray, messages: int, nominal: int) -> np.ndarray:
+        """Return a sum of updates, or a partition of it, as its receiver decodes it.
+
+        It is exact if the messages themselves travel, as they are shorter in a model of `nominal` parameters.
+        """
+        encoding = self.compression.sum_encoding(nominal, messages)
+        is_dense = encoding.size_bytes(nominal) <= self.compression.sum_bytes(nominal, messages)
+        if isinstance(encoding, Whole) or not is_dense:
             return total
-        return self.compression.unpack(self.compression.pack(bounded(total)), len(total))
+        return encoding.unpack(encoding.pack(bounded(total)), len(total))
 
 
 def make_packing(

@@ -144,8 +144,8 @@ OF_RUN = (
     *OF_BREAKDOWN,
     Column(
         "step_s",
-        "mean simulated time of a step, from the end of the first step (at an asynchronous server, from the "
-        "start) to that of the last, s",
+        "mean simulated time of a step in the steady state: from the end of the first step (the second if "
+        "validators fetch residuals, the start at an asynchronous server) to that of the last and its checks, s",
         label="time of a step",
         unit="s",
     ),
@@ -304,6 +304,13 @@ OF_RUN = (
         dtype="Int64",
     ),
     Column(
+        "expected_byzantine",
+        "Byzantine peers that the defence is set up for: b in verified, or the f of an aggregator that gets all "
+        "peers' updates; else empty",
+        label="expected attackers",
+        dtype="Int64",
+    ),
+    Column(
         "escape_probability",
         "bound on the probability that an invalid gradient escapes detection; 1 if even a detected one can "
         "stay, as without rollbacks; empty without a guarantee",
@@ -322,6 +329,7 @@ OF_RUN = (
     Column("failed_transactions", "transactions that reverted, whole run", dtype="Int64"),
     Column("gas", "gas used on the paid chain in a step; mean", label="gas of a step", unit="thousands"),
     Column("fees_wei", "fees paid, whole run, wei; text, as it may exceed 64 bits", dtype="str"),
+    Column("fees_eth", "the same in ETH, as a number", label="fees", unit="ETH"),
     Column("honest_net_eth", "rewards less fees and lost stake of an honest peer, whole run, ETH; mean"),
     Column("byzantine_net_eth", "the same of a Byzantine peer"),
     Column(
@@ -556,7 +564,14 @@ OF_RATIOS = (
         label="bytes sent",
         unit="× twin",
     ),
-    Column("fees_eth", "fees paid, whole run, ETH; the twin pays none", label="fees", unit="ETH"),
+    Column(
+        "twin_accuracy",
+        "the twin's accuracy, or its R² in regression",
+        label="twin's accuracy",
+        bounds=SHARE,
+        more_is_better=True,
+    ),
+    Column("twin_step_s", "the twin's step_s, s", label="twin's time of a step", unit="s"),
 )
 """Overhead against the twin on the same seed; empty unless both have completed."""
 OF_POINTS = (
@@ -573,6 +588,9 @@ OF_POINTS = (
 the sample standard deviation ``_sd``."""
 DERIVED = (
     Column("r2", "the column accuracy in regression", label="R²", bounds=(-math.inf, 1.0), more_is_better=True),
+    Column(
+        "twin_r2", "the same of twin_accuracy", label="twin's R²", bounds=(-math.inf, 1.0), more_is_better=True
+    ),
     Column("best_r2", "the same of best_accuracy", label="best R²", bounds=(-math.inf, 1.0), more_is_better=True),
     Column(
         "last5_r2",

@@ -15,7 +15,6 @@ import numpy as np
 
 from simdfl.results.metrics.columns import RATIO_COLUMNS
 from simdfl.results.metrics.snapshots import rows_over_time
-from simdfl.units import ETHER
 
 if TYPE_CHECKING:
     from simdfl.scenario.sections import Output
@@ -149,8 +148,7 @@ def ratios(run: Mapping[str, Any], twin: Mapping[str, Any], target: Target | Non
         return row
     time, work, sent = map(ratio, step_costs(run["figures"]), step_costs(twin["figures"]))
     row |= {"step_ratio": time, "work_ratio": work, "bytes_ratio": sent}
-    row["twin_timeout_share"] = twin["figures"].get("timeout_share")
-    row["fees_eth"] = int(run["figures"].get("fees_wei") or 0) / ETHER
+    row |= {f"twin_{name}": twin["figures"].get(name) for name in ("timeout_share", "accuracy", "step_s")}
     if (target := target or usual_target(twin["steps"])) is None:
         return row
     ours, theirs = reached(run["steps"], target), reached(twin["steps"], target)

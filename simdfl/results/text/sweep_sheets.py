@@ -69,7 +69,10 @@ DETAILS = {
     "dropped": ("Updates that the aggregator dropped", ("honest_dropped_share", "byzantine_dropped_share")),
     "breakdown": ("Accuracy in detail", tuple(BREAKDOWN)),
     "leakage": ("Leakage", tuple(LEAKAGE)),
-    "overhead": ("Overhead in numbers", ("overhead_step_s", *PARTS["overhead_step_s"])),
+    "overhead": (
+        "Overhead in numbers",
+        ("twin_accuracy", "twin_step_s", "overhead_step_s", *PARTS["overhead_step_s"]),
+    ),
     "traffic": ("Traffic of a peer in a step", ("gradient_bytes", "assurance_bytes", *PARTS["assurance_bytes"])),
     "work": (
         "Gas and work",

@@ -105,6 +105,10 @@ def sets_no_deadline(scenario: Any) -> bool:
     return not any(getattr(scenario.contracts, name) for name in USUAL_WITH_SUM_S)
 
 
+_WITH_A_MEAN = NoEffect(
+    "with a mean, which tolerates no Byzantine peer",
+    lambda s: not protocol_traits(s).has_stakes and s.protocol.rule.name in ("mean", "weighted_mean"),
+)
 _WITHOUT_DEADLINES = NoEffect("unless a deadline is set", sets_no_deadline)
 _UNLESS_PARTITIONED = NoEffect(
     "unless protocol.exchange is partitioned", lambda s: s.protocol.exchange != "partitioned"
@@ -129,11 +133,12 @@ class Contracts(Section):
             "Gradients that are checked but not aggregated before a late joiner takes part; 0: no late joins."
         ),
     )
-    assumed_byzantine: Annotated[Whole | None, LIVE] = Field(
+    assumed_byzantine: Annotated[Whole | None, LIVE, _WITH_A_MEAN] = Field(
         default=None,
         description=(
-            "Byzantine peers to tolerate (b); null: the most that can neither steer nor halt the job, under a "
-            "third of the contributors, or a quarter if verification needs disclosed evidence."
+            "Byzantine peers to tolerate (b), and the default f of the aggregator at a server or in all_reduce. "
+            "null: there, the number of attackers; in verified, the most that can neither steer nor halt the "
+            "job, under a third of the contributors, or a quarter if verification needs disclosed evidence."
         ),
     )
     contribution: Contribution | None = Field(

@@ -24,6 +24,13 @@ def check_figures(world: World) -> Row:
     }
 
 
+def checks_ended_s(world: World, step: int) -> float:
+    """Return when a step's honest contributors ended the checks that they made beside it; 0 without any."""
+    included = () if world.job is None or world.chain is None else world.chain.history.counted[step]
+    checkers = [peer for peer in _honest_peers(world) if peer.index in included]
+    return max((peer.counters.checked_s.get(step, 0.0) for peer in checkers), default=0.0)
+
+
 def _honest_peers(world: World) -> list[VerifiedPeer]:
     return [peer for peer in world.peers if peer.index in world.honest and isinstance(peer, VerifiedPeer)]
 

@@ -19,7 +19,7 @@ from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
 from simdfl.simulation.analysis.aggregation_weights import aggregation_rows, dropped_figures
 from simdfl.simulation.analysis.books import account_rows, call_rows, event_rows, standings
-from simdfl.simulation.analysis.check_figures import check_figures, check_notices
+from simdfl.simulation.analysis.check_figures import check_figures, check_notices, checks_ended_s
 from simdfl.simulation.analysis.data_overview import overview_of
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
 from simdfl.simulation.analysis.guarantee import guarantee_figures
@@ -83,9 +83,9 @@ def collect_result(world: World, outcome: str) -> RunResult:
     totals |= leaked | of_classes | add_peer_accuracy(world, final, peers)
     aggregation = aggregation_rows(world)
     totals |= add_epsilon(world, steps, peers) | dropped_figures(world, aggregation)
-    totals["speed_up"] = speed_up(world, fates, step_time_s(steps))
-    totals["net_speed_up"] = speed_up(world, fates, step_time_s(steps), lost_steps(world))
     summary = summarise(world, steps) | totals | quality_figures(world, final.params)
+    summary["speed_up"] = speed_up(world, fates, summary["step_s"])
+    summary["net_speed_up"] = speed_up(world, fates, summary["step_s"], lost_steps(world))
     summary |= guarantee_figures(world, outcome, summary["invalid_gradients_kept"])
     is_private = scenario.learning.privacy.data == "private"
     return RunResult(
@@ -204,9 +204,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
     n = world.scenario.peers.count
     chain = world.chains.paid if world.chains is not None else None
     gradients = sum(peer.counters.gradients_computed for peer in world.peers)
-    step_s = step_time_s(steps)
-    if steps and world.traits.has_server and not world.traits.is_synchronous:
-        step_s = steps[-1]["finished_s"] / len(steps)  # the wait for the first buffer also fills the next ones
+    step_s = steady_step_s(world, steps)
     peers: list[Any] = world.peers
     return {
         "steps": len(steps),
@@ -215,6 +213,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "faster_exchange": faster_exchange(world, step_s),
         **rollback_figures(world),
         **check_figures(world),
+        "expected_byzantine": _expected_byzantine(world),
         "paused_s": paused_s(world),
         "timeout_share": timeout_share(world, steps),
         "step_s": step_s,
@@ -246,6 +245,16 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
     }
 
 
+def _expected_byzantine(world: World) -> int | None:
+    """Return b, or the aggregator's f unless that refers to a sample, a buffer, groups or a neighbourhood."""
+    if world.job is not None:
+        return world.job.terms.byzantine
+    traits = world.traits
+    sees_all = traits.is_synchronous and not (traits.hides_updates or world.scenario.sampled_count)
+    f = getattr(world.rule, "f", None)
+    return f if sees_all and traits.uses("contracts.assumed_byzantine") and isinstance(f, int) else None
+
+
 def _overlay_figures(world: World) -> dict[str, Any]:
     """Return the overlay's measures; without links, all but its size are zero."""
     overlay = world.network.overlay
@@ -260,11 +269,28 @@ def raised_bids(chain: Blockchain, peers: list[Any]) -> int:
     return sum(receipt.signature in raised for block in chain.blocks for receipt in block.receipts)
 
 
-def step_time_s(steps: list[Row]) -> float:
-    """Return the mean simulated time between the ends of successive steps; setup does not count."""
+def steady_step_s(world: World, steps: list[Row]) -> float:
+    """Return the time of a step in the steady state, so that a short run gives that of a long one."""
+    if not steps:
+        return float("nan")
+    if world.traits.has_server and not world.traits.is_synchronous:
+        return float(steps[-1]["finished_s"] / len(steps))  # the wait for the first buffer fills the next ones
+    training = world.training
+    fetches_residuals = world.traits.is_checked and training.packing.feedback and not training.is_replayed
+    if fetches_residuals and len(steps) > 2:  # the second step validates an update that had no residual yet
+        steps = steps[1:]
+    return step_time_s(steps, checks_ended_s(world, steps[-1]["step"]))
+
+
+def step_time_s(steps: list[Row], checked_s: float = 0.0) -> float:
+    """Return the mean simulated time between the ends of successive steps; setup does not count.
+
+    The checks beside a step delay only the next one. So the last step counts until its checks have ended, at
+    `checked_s`, and the mean has as many rounds of checks as of gradients.
+    """
     if len(steps) < 2:
         return float("nan") if not steps else float(steps[0]["finished_s"])
-    return float((steps[-1]["finished_s"] - steps[0]["finished_s"]) / (len(steps) - 1))
+    return float((max(steps[-1]["finished_s"], checked_s) - steps[0]["finished_s"]) / (len(steps) - 1))
 
 
 def sequencer_figures(world: World) -> dict[str, Any]:

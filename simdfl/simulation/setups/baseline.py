@@ -26,6 +26,7 @@ from simdfl.protocols.ring import RingGather, RingTrees, faster_ring
 from simdfl.protocols.server_rules import ServerRules
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
+from simdfl.scenario.applicability import replay_steps
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation.assembly.deadlines import (
@@ -43,6 +44,8 @@ from simdfl.support.memo import Memo
 from simdfl.support.store import Nothing
 
 DOWNLOAD = "protocol.download"
+MOST_GROWTH = 4
+"""If a sum is over this many times as long as an update, trees beat a ring, as their sums have fewer terms."""
 
 
 class AllReduce(Setup):
@@ -63,6 +66,7 @@ class AllReduce(Setup):
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers."""
         job = _make_job(world, rng)
+        world.training.restart_steps = replay_steps(world.scenario)
         form = _cheapest_form(world)
         world.chosen["protocol.form"] = lambda: form
         if form == "all_gather":
@@ -78,9 +82,10 @@ class AllReduce(Setup):
 
 def _add_on_the_way(world: World, peers: list[AllReducePeer]) -> str:
     """Let relays add up partitions, round a ring if that is faster; return the form."""
-    part_bytes = world.training.message_bytes(parts=len(peers))
-    sums_grow = world.training.sum_bytes(len(peers), parts=len(peers)) > part_bytes
-    ring = [] if sums_grow else faster_ring(world.network, part_bytes)
+    n, training = len(peers), world.training
+    part_bytes = training.sum_bytes(n, parts=n)
+    are_sparse = part_bytes > MOST_GROWTH * training.message_bytes(parts=n)
+    ring = [] if are_sparse else faster_ring(world.network, part_bytes)
     trees = RingTrees(peers, ring) if ring else Trees(peers)
     for peer in peers:
         peer.scatter = Adder(peer, trees).scatter
@@ -180,19 +185,20 @@ def _make_job(world: World, rng: Rng, n_sampled: int | None = None) -> BaselineJ
 
 
 def make_server_rule(scenario: Scenario, n_sampled: int | None, byzantine: int | None = None) -> Rule:
-    """Return the aggregator; with client sampling, f defaults to what a round may hold and the rule can bear."""
+    """Return the aggregator; f defaults to the Byzantine peers that a round may hold and the rule can bear."""
     section, n = scenario.protocol.rule, scenario.peers.count
-    b = scenario.byzantine_count if byzantine is None else byzantine
+    b = scenario.expected_byzantine if byzantine is None else byzantine
     if section.name in GOSSIP_RULES:
         raise UserError(
             f"protocol.rule.name: {section.name!r} is a gossip rule and {scenario.protocol.name!r} has no "
             "neighbourhoods; use a rule such as centered_clip, or one of "
             + ", ".join(shipped_with("has_own_models"))
         )
+    present = min(b, scenario.byzantine_count)
     if n_sampled is None:
-        return most_tolerant(section, n, b, b)
+        return most_tolerant(section, n, b, present)
     try:
-        return most_tolerant(section, n_sampled, byzantine_in_sample(n, b, n_sampled), min(b, 1))
+        return most_tolerant(section, n_sampled, byzantine_in_sample(n, min(b, n), n_sampled), min(present, 1))
     except UserError as error:
         most_tolerant(section, n, 0, 0)  # what is wrong without sampling too is refused in its own words
         chooser = (

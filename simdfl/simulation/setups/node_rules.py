@@ -38,7 +38,7 @@ class NodeRules:
 
     def for_groups(self, size: int) -> Rule:
         """Return the aggregator of `size` groups' means; each Byzantine client may spoil one of them."""
-        byzantine = self._world.scenario.byzantine_count
+        byzantine = self._world.scenario.expected_byzantine
         make_server_rule(
             self._world.scenario, None, 0
         )  # what is wrong without groups is refused in its own words

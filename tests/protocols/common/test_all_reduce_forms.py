@@ -81,14 +81,18 @@ def test_a_faulty_relay_loses_no_other_update(fault, size):
     assert np.array_equal(run("all_reduce", size, fault, over("ring")).params, run("all_reduce", fault).params)
 
 
-@pytest.mark.parametrize(("keep", "form"), [(4, "all_gather"), (32, "all_gather"), (33, "butterfly")])
+@pytest.mark.parametrize(("keep", "form"), [(3, "all_gather"), (5, "all_gather"), (6, "butterfly")])
 def test_sparse_updates_take_the_form_with_fewer_bytes(keep, form):
-    """Of 64 values, which have 256 bytes, an update has 4 bytes and one for each that it keeps."""
+    """Of 64 values, which have 256 bytes, an update has 4 bytes and one for each that it keeps.
+
+    A dense sum has a byte for each value.
+    """
     result, update = run("all_reduce", LARGE, top(keep)), (4 + keep) / 256 * 1e8
-    least = min((N - 1) * update, (N - 1) / N * (update + min(1e8, N * update)))
+    least = min((N - 1) * update, (N - 1) / N * (update + min(0.25e8 * (1 + 4 / 4096), N * update)))
     assert result.settings["protocol.form"] == form
     assert result.summary["gradient_bytes"] == pytest.approx(least, rel=1e-4)
-    assert np.allclose(result.params, run("parameter_server", top(keep)).params, atol=1e-6)
+    rounding = 1e-6 if N * update < 0.25e8 else 0.05
+    assert np.allclose(result.params, run("parameter_server", LARGE, top(keep)).params, atol=rounding)
     assert result.summary["updates_used"] == N * STEPS
 
 

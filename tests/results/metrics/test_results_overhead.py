@@ -35,11 +35,11 @@ def test_slower_steps_and_more_of_them_multiply():
     found = ratios(run_of([5.0, 4.0, 3.5, 3.0], step_s=15.0, work_s=3.0, sent=800.0), TWIN)
     assert (found["target_loss"], found["target_s"], found["twin_target_s"]) == (3.0, 60.0, 20.0)
     assert [found[name] for name in TO_TARGET] == [3.0, 3.0, 16.0]
-    assert [found[name] for name in ("step_ratio", "work_ratio", "bytes_ratio", "fees_eth")] == [
+    assert [found[name] for name in ("step_ratio", "work_ratio", "bytes_ratio", "twin_step_s")] == [
         1.5,
         1.5,
         8,
-        0.01,
+        10,
     ]
 
 

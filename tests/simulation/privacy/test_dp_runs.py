@@ -165,10 +165,10 @@ def test_the_server_bounds_whatever_a_client_sends(value):
 
 
 def test_central_noise_makes_a_sum_of_sparse_updates_dense():
-    sparse = CENTRAL | {"learning.compression": {"name": "top_k", "params": {"keep": 1}}}
+    sparse = CENTRAL | {"learning.compression": {"name": "plain_top_k", "params": {"share": 0.05}}}
     changes = sparse | {f"{DP}.noise_multiplier": 0}, sparse, CENTRAL
-    clipped, noised, whole = (run(each).peers[0]["received_gradient_bytes"] for each in changes)
-    assert clipped < noised == whole
+    clipped, noised, dense = (run(each).peers[0]["received_gradient_bytes"] for each in changes)
+    assert clipped < noised == dense
 
 
 @pytest.mark.parametrize("changes", [{}, CLIENT], ids=["sample", "client"])

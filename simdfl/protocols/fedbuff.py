@@ -9,9 +9,12 @@ import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.plugins.protocols import with_traits_of
+from simdfl.plugins.registry import is_own
 from simdfl.protocols.node import Node, Wait
 
 USUAL_BUFFER = 10
+LEAST_BUFFER = 3
+"""The fewest updates among which a robust aggregator has a majority."""
 
 
 @with_traits_of("fedbuff")
@@ -24,7 +27,8 @@ class FedBuff(Node):
     Parameters
     ----------
     buffer_size : int, optional
-        Updates for a step (K); by default 10, or half of the clients that train at a time if that is less.
+        Updates for a step (K); by default 10, or half of the clients that train at a time if that is less,
+        but at least 3, which a robust aggregator needs.
     staleness_exponent : float
         An update from the model of s steps ago is multiplied by ``(1 + s) ** -staleness_exponent``.
 
@@ -43,13 +47,13 @@ class FedBuff(Node):
                 f"protocol.params.buffer_size: must be from 1 to peers.count, {scenario.peers.count}, "
                 f"got {self.buffer_size}"
             )
-        size = self.size_for(scenario.sampled_count or scenario.peers.count)
-        if size < 3 and scenario.protocol.rule.name not in ("mean", "weighted_mean"):
-            self.notify(
-                f"In a buffer of {size}, protocol.rule has no majority to compare an update with; raise "
-                "protocol.params.buffer_size.",
-                "small_buffer",
-                "protocol.params.buffer_size",
+        size, rule = self.buffer_size or scenario.peers.count, scenario.protocol.rule
+        compares = rule.name not in ("mean", "weighted_mean", "norm_clip") and not is_own(rule.name)
+        if compares and size < LEAST_BUFFER:
+            key = "protocol.params.buffer_size" if self.buffer_size else "peers.count"
+            raise UserError(
+                f"{key}: in a buffer of {size}, protocol.rule has no majority to compare an update with; use at "
+                f"least {LEAST_BUFFER}"
             )
         if not self.staleness_exponent >= 0:
             raise UserError(
@@ -58,7 +62,7 @@ class FedBuff(Node):
 
     def size_for(self, concurrency: int) -> int:
         """Return the size of the buffer, given how many clients train at a time."""
-        return self.buffer_size or max(1, min(USUAL_BUFFER, concurrency // 2))
+        return self.buffer_size or min(self.n_peers, max(LEAST_BUFFER, min(USUAL_BUFFER, concurrency // 2)))
 
     def run(self) -> Wait:
         """Answer each model with a round of local steps."""

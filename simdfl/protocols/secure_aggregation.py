@@ -24,7 +24,11 @@ SMALLEST_BUCKET = 3
 MULTIPLICATIONS = 2_500
 """Field multiplications that take as long as one curve operation: X25519 has 255 ladder steps of about ten."""
 SATURATED = 0.01
-"""The share of an update's entries beyond the range from which the run gets a notice."""
+"""The share of an update's entries beyond the range from which the run says so."""
+FIRST_RANGE = 8.0
+HEADROOM = 16.0
+"""A derived range is at least this multiple of every earlier aggregate's largest entry, as clients differ."""
+MOST_RANGE = 1e30
 
 
 @dataclass
@@ -34,6 +38,7 @@ class Bucket:
     alive: list[int]
     threshold: int
     width: int
+    range: float
     answers: dict[str, dict[int, Any]] = field(default_factory=dict)
     largest: float | None = None
     """The public bound on a client's weight; None where all weigh the same."""
@@ -41,7 +46,7 @@ class Bucket:
     def request(self, topic: str, client: int, x: np.ndarray) -> Any:
         """Return what the server sends a client to begin a round."""
         if topic == "keys":
-            return self.threshold, self.width, self.largest
+            return self.threshold, self.width, self.largest, self.range
         if topic == "shares":
             return self.answers["keys"]
         if topic == "input":
@@ -65,8 +70,9 @@ class SecureAggregation(Node):
         Clients of a bucket that must answer in every round; by default over two thirds.
     bits : int
         Width to which an entry of an update is rounded, stochastically.
-    range : float
-        Entries are cut off at plus or minus this value.
+    range : float, optional
+        Entries are cut off at plus or minus this value. By default it begins at 8, and the server raises it to
+        16 times the largest entry of any aggregate, so it discloses nothing that the server has not learned.
     bucket_size : int, optional
         The least number of clients in a bucket; they are drawn anew in each step. By default there is one bucket.
 
@@ -77,7 +83,11 @@ class SecureAggregation(Node):
     """
 
     def __init__(
-        self, threshold: int | None = None, bits: int = 22, range: float = 8.0, bucket_size: int | None = None
+        self,
+        threshold: int | None = None,
+        bits: int = 22,
+        range: float | None = None,
+        bucket_size: int | None = None,
     ) -> None:
         self.threshold, self.bits, self.range, self.bucket_size = threshold, bits, range, bucket_size
 
@@ -104,7 +114,7 @@ class SecureAggregation(Node):
         least = max(SMALLEST_BUCKET, math.ceil(n / count) // 2 + 1)
         _require("threshold", self.threshold, least, n // count, " (a majority of a bucket, and more than two)")
         _require("bits", self.bits, 2, 32)
-        if not 0 < self.range < math.inf:
+        if self.range is not None and not 0 < self.range < math.inf:
             raise UserError(f"protocol.params.range: must be a finite number above 0, got {self.range}")
         if count == 1 and scenario.protocol.rule.name not in ("mean", "weighted_mean"):
             raise UserError(
@@ -127,13 +137,13 @@ class SecureAggregation(Node):
         answer: Any
         masker: Any = None
         threshold = step = -1
-        largest = None
+        largest, bound = None, FIRST_RANGE
         while True:
             request = yield from self.next_message()
             if request.step < step:  # a large request was overtaken by the next step's first one
                 continue
             if request.topic == "keys":
-                step, (threshold, width, largest) = request.step, request.content
+                step, (threshold, width, largest, bound) = request.step, request.content
                 masker = Masker(self.index, threshold, width, self.rng)
                 answer, operations, masks = masker.advertise(), 2.0, 0
             elif request.topic == "shares":
@@ -141,7 +151,7 @@ class SecureAggregation(Node):
                 operations, masks = len(answer) * (1 + 2 * threshold / MULTIPLICATIONS), 0
             elif request.topic == "input":
                 x, sealed = request.content
-                answer = self.masked((yield from self.local_update(x)), largest, masker, sealed)
+                answer = self.masked((yield from self.local_update(x)), bound, largest, masker, sealed)
                 operations, masks = len(sealed), len(sealed) + 1
                 del x  # an idle client holds no vector
             else:
@@ -150,23 +160,25 @@ class SecureAggregation(Node):
             self.send(self.server, request.topic, answer)
 
     def masked(
-        self, update: np.ndarray, largest: float | None, masker: Masker, sealed: Mapping[int, bytes]
+        self, update: np.ndarray, bound: float, largest: float | None, masker: Masker, sealed: Mapping[int, bytes]
     ) -> Any:
         """Return the masked update (d,); where weights differ, it is scaled by the own, which follows it."""
         if largest is None:
-            return Exact(masker.mask(self.quantise(update), sealed), masker.width)
+            return Exact(masker.mask(self.quantise(update, bound), sealed), masker.width)
         weight = max(1, round(self.levels * self.share_of([self.index]) / largest))
-        both = masker.mask(np.append(self.quantise(update, weight / self.levels), np.uint64(weight)), sealed)
+        both = masker.mask(
+            np.append(self.quantise(update, bound, weight / self.levels), np.uint64(weight)), sealed
+        )
         return Exact(both[:-1], masker.width), both[-1]
 
-    def quantise(self, update: np.ndarray, factor: float = 1.0) -> np.ndarray:
+    def quantise(self, update: np.ndarray, bound: float, factor: float = 1.0) -> np.ndarray:
         """Return `factor` times an update (d,) as integers from 0 to twice :attr:`levels`, without bias."""
-        values = np.nan_to_num(update).astype(np.float64) / self.range
+        values = np.nan_to_num(update).astype(np.float64) / bound
         self.record("saturated", saturated := float(np.mean(np.abs(values) > 1)))
         if saturated > SATURATED:
             self.notify(
-                f"Over {SATURATED:.0%} of an honest update's entries were cut off (figure recorded_saturated); "
-                "raise protocol.params.range.",
+                f"Over {SATURATED:.0%} of an honest update's entries were cut off in some steps (figure "
+                "recorded_saturated); protocol.params.range sets the limit.",
                 "saturated",
                 "protocol.params.range",
             )
@@ -182,11 +194,11 @@ class SecureAggregation(Node):
 
     def serve(self) -> Wait:
         """Lead all buckets through the four rounds, and step along the aggregate of the means that come out."""
-        x = self.initial_weights
+        x, bound = self.initial_weights, self.range or FIRST_RANGE
         shares = {self.share_of([client]) for client in self.targets}
         largest = max(shares) if len(shares) > 1 else None
         for _ in range(self.steps):
-            buckets = drawn = self.draw_buckets()
+            buckets = drawn = self.draw_buckets(bound)
             for bucket in drawn:
                 bucket.largest = largest
             for topic in ("keys", "shares", "input", "unmask"):
@@ -204,16 +216,22 @@ class SecureAggregation(Node):
                     "protocol.params.threshold",
                 )
             if means:
-                x = self.descend(x, (yield from self.aggregate(means, expected=len(drawn))))
+                aggregate = yield from self.aggregate(means, expected=len(drawn))
+                x = self.descend(x, aggregate)
+                if self.range is None:
+                    bound = min(max(bound, HEADROOM * float(np.abs(aggregate).max())), MOST_RANGE)
             self.finish(x, skipped=not means)
 
-    def draw_buckets(self) -> list[Bucket]:
+    def draw_buckets(self, bound: float) -> list[Bucket]:
         """Return the cohort in random buckets, whose sizes differ by at most one."""
         cohort = self.rng.permutation(self.cohort)
         groups = np.array_split(cohort, len(cohort) // (self.bucket_size or len(cohort)))
         return [
             Bucket(
-                sorted(one.tolist()), self.threshold or 2 * len(one) // 3 + 1, modulus_bits(self.bits, len(one))
+                sorted(one.tolist()),
+                self.threshold or 2 * len(one) // 3 + 1,
+                modulus_bits(self.bits, len(one)),
+                bound,
             )
             for one in groups
         ]
@@ -240,8 +258,8 @@ class SecureAggregation(Node):
         interpolation = (len(dealers) + bucket.threshold) * bucket.threshold / MULTIPLICATIONS
         yield from self.pay(pairs + interpolation, pairs + len(inputs), bucket.width)
         if bucket.largest is not None:
-            return (total[:-1] - float(len(inputs) * self.levels)) / total[-1] * self.range
-        return (total / len(inputs) / self.levels - 1.0) * self.range
+            return (total[:-1] - float(len(inputs) * self.levels)) / total[-1] * bucket.range
+        return (total / len(inputs) / self.levels - 1.0) * bucket.range
 
 
 def _require(name: str, value: int | None, least: int, most: int, why: str = "") -> None:

@@ -207,8 +207,9 @@ def test_updates_that_are_aggregated_one_by_one_are_not_hidden():
     assert run(Claiming, watched).summary["leakage"]["vectors_seen"] == N * STEPS
 
 
-def test_a_buffer_too_small_for_a_robust_rule_gets_a_notice():
-    assert "buffer_size" in notices(result := run("fedbuff", SAMPLED, {"protocol.rule": "median"}))
+def test_the_default_buffer_suffices_for_a_robust_rule():
+    result = run("fedbuff", SAMPLED, {"protocol.rule": "median"})
+    assert result.summary["updates_used"] == 3 * STEPS
     assert result.summary["step_s"] == pytest.approx(result.simulated_s / STEPS)
 
 

@@ -27,8 +27,8 @@ def sums(monkeypatch):
     """For each sum: who is in it, their masked inputs, and their keys. Each is checked to be exact."""
     plain, found, quantise = {}, [], SecureAggregation.quantise
 
-    def quantised(node, update):
-        plain[node.index] = quantise(node, update)
+    def quantised(node, update, bound):
+        plain[node.index] = quantise(node, update, bound)
         return plain[node.index]
 
     def unmasked(masked, keys, revealed, width):

@@ -151,7 +151,7 @@ class Dropout(Fault):
 
 
 class SlowLink(Fault):
-    """Have only a share of the normal bandwidth on the access link, from the start.
+    """Have only a share of the normal bandwidth on the access link.
 
     Parameters
     ----------

@@ -50,7 +50,7 @@ from simdfl.learning.partitioning.partitioners import PARTITIONS
 from simdfl.names import documentation, keys, offered
 from simdfl.network.flow import shares
 from simdfl.network.strategies import STRATEGIES
-from simdfl.notice_codes import BY_SUBJECT
+from simdfl.notice_codes import FACTS, WARNINGS
 from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.protocols.node import Node
 from simdfl.results.metrics import columns
@@ -375,8 +375,11 @@ def _columns(title: str, meanings: Mapping[str, str]) -> Iterator[str]:
 
 
 def notice_codes() -> Iterator[str]:
-    """Yield a table of notice codes for each subject."""
-    for subject, meanings in BY_SUBJECT.items():
+    """Yield a table of notice codes for the warnings, and one for each topic of facts."""
+    for subject, meanings in {
+        "Warnings": WARNINGS,
+        **{f"Facts: {topic}": FACTS[topic] for topic in FACTS},
+    }.items():
         yield f"## {subject}\n\n| code | meaning |\n| --- | --- |"
         yield from (f"| `{code}` | {meaning} |" for code, meaning in sorted(meanings.items()))
         yield ""

@@ -94,7 +94,7 @@ def simulate(
         from simdfl.scenario.from_python import given_path, given_tree
         from simdfl.scenario.load import finish
         from simdfl.scenario.review import reviewing
-        from simdfl.scenario.undercuts import forewarn
+        from simdfl.scenario.undercuts import forewarn, inherited_keys
     if on_evaluation is not None and not callable(on_evaluation):
         raise UserError(f"on_evaluation: got a {type(on_evaluation).__name__}; give a function of one argument")
     tree = given_tree(scenario, changes or {}, seed)
@@ -112,7 +112,7 @@ def simulate(
     with using_cores(cores), _progress() as console:
         with reviewing(tree):
             loaded = forewarn(tree, loaded, _FOREWARNED)
-            results = run_scenarios(scenarios, console, None, on_evaluation)
+            results = run_scenarios(scenarios, console, None, on_evaluation, inherited_keys(tree))
         unverified = run_twin(scenarios, results, twin, perf_counter() - started, console)
     return Run(collect(loaded, results, perf_counter() - started, unverified), Finished(loaded, results))
 

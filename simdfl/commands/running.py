@@ -98,7 +98,7 @@ def _data_printer(world: World) -> Callable[[], list[Notice]]:
     return print_data
 
 
-def _try_out(scenarios: Mapping[str, Scenario]) -> list[Notice]:
+def _try_out(scenarios: Mapping[str, Scenario], inherited: set[str]) -> list[Notice]:
     """Assemble the runs; unless any is refused, show the main run's tables and return their notices."""
     from simdfl.execution.trial import assemble
 
@@ -108,7 +108,7 @@ def _try_out(scenarios: Mapping[str, Scenario]) -> list[Notice]:
         if name == "main":
             printers.append(_data_printer(world))
 
-    for sentence in assemble(scenarios, look):
+    for sentence in assemble(scenarios, look, inherited):
         notify(sentence, "not_assembled")
     return [notice for print_data in printers for notice in print_data()]
 
@@ -119,7 +119,7 @@ def run(arguments: argparse.Namespace) -> int:
         from simdfl.scenario import schema_text, show
         from simdfl.scenario.load import changed_tree, find_file, finish, read_text
         from simdfl.scenario.review import reviewing
-        from simdfl.scenario.undercuts import forewarn
+        from simdfl.scenario.undercuts import forewarn, inherited_keys
 
     if arguments.json_schema:
         print_file(schema_text())
@@ -140,7 +140,7 @@ def run(arguments: argparse.Namespace) -> int:
         print_file(show(loaded.scenario))
         sys.stdout.flush()
         with reviewing(tree):
-            notices, said = _try_out(scenarios), set[str]()
+            notices, said = _try_out(scenarios, inherited_keys(tree)), set[str]()
             forewarn(tree, loaded, said)
         for notice in notices:
             if notice.key not in said:
@@ -170,7 +170,7 @@ def run(arguments: argparse.Namespace) -> int:
         arguments.interrupted = "; the same command with --resume continues from the last checkpoint"
     with reviewing(tree):
         loaded = forewarn(tree, loaded, set())
-        results = run_scenarios(scenarios, progress, checkpoints)
+        results = run_scenarios(scenarios, progress, checkpoints, inherited=inherited_keys(tree))
     wanted = False if arguments.twin is None and arguments.no_baselines else arguments.twin
     twin = run_twin(scenarios, results, wanted, time.perf_counter() - started, progress, checkpoints)
     tables = collect(loaded, results, time.perf_counter() - started, twin)

@@ -55,6 +55,7 @@ def run_scenarios(
     console: Console | None = None,
     checkpoints: Checkpoints | None = None,
     on_evaluation: Callback | None = None,
+    inherited: Collection[str] = (),
 ) -> dict[str, RunResult]:
     """Run all scenarios; return their results by the same names, in the same order.
 
@@ -66,6 +67,8 @@ def run_scenarios(
         Keeps what is computed, so that a run that was ended can be resumed.
     on_evaluation : callable, optional
         Called in this process after each evaluation of the first scenario; see :func:`simdfl.simulate`.
+    inherited : collection of str
+        Keys that were stated for another run than these, and so may have no effect.
 
     Raises
     ------
@@ -78,7 +81,7 @@ def run_scenarios(
     for name, scenario in scenarios.items():  # before a baseline begins to build its network
         with concerning(name):
             check_peers(scenario)
-    prepare(scenarios.values())
+    prepare(scenarios.values(), inherited)
     with _progress(console, scenarios) as show:
         if is_owned_here() or (len(scenarios) == 1 and simdfl.SETTINGS_HOLD and not has_one_owner()):
             return {
@@ -89,14 +92,14 @@ def run_scenarios(
             return _run_in_workers(scenarios, checkpoints, _checking(check, show), on_evaluation)
 
 
-def prepare(scenarios: Collection[Scenario]) -> None:
+def prepare(scenarios: Collection[Scenario], inherited: Collection[str] = ()) -> None:
     """Refuse settings that no scenario uses, and download what they need before any worker starts."""
     with held(signal.SIGINT, signal.SIGTERM):
         from simdfl.learning.datasets import download_dataset
         from simdfl.learning.pretrained.hub import download_base
-        from simdfl.simulation.effects import check_effects
+        from simdfl.simulation.idle_settings import refuse_idle
 
-    check_effects(scenarios)
+    refuse_idle(scenarios, inherited)
     for dataset in dict.fromkeys(scenario.learning.dataset.name for scenario in scenarios):
         download_dataset(dataset)
     for model in (scenario.learning.model for scenario in scenarios):

@@ -6,7 +6,7 @@ A trial downloads nothing and imports none of the user's modules: ``--show`` is 
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError, concerning
@@ -25,10 +25,14 @@ ANY_RUN = " "
 """Marks the name of a run among varied values, and sorts before them."""
 
 
-def assemble(scenarios: Mapping[str, Scenario], look: Callable[[str, World], None] | None = None) -> list[str]:
+def assemble(
+    scenarios: Mapping[str, Scenario],
+    look: Callable[[str, World], None] | None = None,
+    inherited: Collection[str] = (),
+) -> list[str]:
     """Assemble each run and drop it; return a sentence for each reason to leave some out.
 
-    Before a run is dropped, `look` is given its name and its world.
+    Before a run is dropped, `look` is given its name and its world. The `inherited` keys may have no effect.
 
     Raises
     ------
@@ -37,10 +41,10 @@ def assemble(scenarios: Mapping[str, Scenario], look: Callable[[str, World], Non
     """
     with held(signal.SIGINT, signal.SIGTERM):
         from simdfl.simulation import build
-        from simdfl.simulation.effects import check_effects
+        from simdfl.simulation.idle_settings import refuse_idle
 
     if not any(map(_names_own_code, scenarios.values())):
-        check_effects(scenarios.values())
+        refuse_idle(scenarios.values(), inherited)
     skipped: dict[str, list[str]] = {}
     for name, scenario in scenarios.items():
         if obstacle := _obstacle(scenario):
@@ -67,11 +71,10 @@ def assemble_sweep(plan: Plan) -> list[str]:
     """
     with held(signal.SIGINT, signal.SIGTERM):
         from simdfl.simulation import build
-        from simdfl.simulation.effects import check_effects
+        from simdfl.simulation.idle_settings import refuse_idle
 
-    scenarios = {(run.point, run.run): run.scenario for run in plan.runs}.values()
-    if not any(map(_names_own_code, scenarios)):
-        check_effects(scenarios)
+    if not any(map(_names_own_code, plan.settings)):
+        refuse_idle(plan.settings, plan.inherited)
     passed, obstacles, refusals = set[str](), set[str](), dict[str, UserError]()
     for run in plan.runs:
         values = _values_to_try(plan, run)

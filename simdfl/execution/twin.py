@@ -58,7 +58,8 @@ def run_twin(
     if is_long:  # no warning, which a program may have made an error: it depends on the machine's load
         print(ANNOUNCEMENT, file=sys.stderr)
     try:
-        return running.run_scenarios({TWIN: unverified_twin(scenario)}, console, checkpoints)[TWIN]
+        twin = {TWIN: unverified_twin(scenario)}
+        return running.run_scenarios(twin, console, checkpoints, inherited=type(scenario).model_fields)[TWIN]
     except UserError as error:
         return f"failed: {error}"
     except Exception as error:  # such as lack of memory, or a warning that a program made an error

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from simdfl.chain.profiles import ELASTICITY, MAX_CHANGE_DENOMINATOR
 from simdfl.chain.sources import Slots
 from simdfl.errors import UserError
-from simdfl.notices import Notice
+from simdfl.notices import INERT_KEY, Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import HALF_PERCENT, IGNORED_LIVE, LIVE, fields_by_key, is_within, marked
@@ -117,6 +117,6 @@ def unused(scenario: Scenario) -> Iterator[Notice]:
         )
     for key in marked(Scenario, IGNORED_LIVE):
         if is_changed(scenario, key):
-            yield Notice(f"{key} has no effect in a live run.", "ignored_live", key)
+            yield Notice(f"{key} has no effect in a live run.", INERT_KEY, key)
     if scenario.peers.device != "laptop_cpu":
         yield Notice("peers.device sets only the default deadlines of a live run.", "live_device", "peers.device")

@@ -585,6 +585,13 @@ class Byzantine(Behaviour):
         return [peer for peer in guilty if peer not in self.coalition.members]
 
 
+def link_factor_in(behaviour: Any, step: int) -> float:
+    """Return the factor on a peer's bandwidth in a step; it is 1 outside the behaviour's schedule."""
+    factor = float(behaviour.link_factor())
+    is_due = factor != 1.0 and is_scheduled(step, behaviour.start_step, behaviour.stop_step, behaviour.period)
+    return factor if is_due else 1.0
+
+
 def overrides(behaviour: Behaviour | type[Behaviour], decision: str, base: type[Behaviour] = Behaviour) -> bool:
     """Return whether a behaviour, or its class, has a method of its own for a decision, in place of `base`'s."""
     method = getattr(behaviour, decision)

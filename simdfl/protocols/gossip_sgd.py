@@ -6,11 +6,11 @@ In step k peer i holds x_i and draws the batch xi_i:
 2. x_i' = sum_j w_ij x_j over itself and its neighbours;
 3. x_i = x_i' + the optimiser's step along g_i (for SGD: x_i' - gamma g_i).
 
-That is the paper's order, and the default (``combine_and_adapt``): what is mixed are the models at which
-gradients are taken, so that a peer sends before it computes and the network works meanwhile. In the other order
-(``adapt_then_combine``) a peer first makes its step and then sends and mixes what it reached; a gradient then
-goes through the rules within its own step, which is how robust gossip is mostly written. Optimiser states
-are not mixed.
+That is the paper's order, and the default for single gradients (``combine_and_adapt``): what is mixed are the
+models at which gradients are taken, so that a peer sends before it computes and the network works meanwhile. In
+the other order (``adapt_then_combine``), the default with local steps, a peer first makes its step and then sends
+and mixes what it reached; a gradient then goes through the rules within its own step, which is how robust gossip
+is mostly written. Optimiser states are not mixed.
 
 The neighbours are all of the overlay's, or some that change from step to step (:mod:`simdfl.protocols.partners`).
 The sum is the gossip rule's to replace. A peer waits for the neighbours of that step and for nobody else, at most

@@ -35,13 +35,6 @@ class GradientTracking(Node):
 
     def run(self) -> Wait:
         """Correct the tracker y by the new gradient, step along it, and mix both with the neighbours'."""
-        if self.sources != self.targets:
-            self.notify(
-                "gradient_tracking needs doubly stochastic weights, which Metropolis weights on a directed graph "
-                "are only if all degrees are equal; with others it tracks a weighted mean of the gradients.",
-                "not_doubly_stochastic",
-                "topology",
-            )
         x = self.initial_weights
         y = previous = np.zeros_like(x)
         for _ in range(self.steps):

@@ -7,7 +7,17 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from simdfl.notices import CODES, EXPLODED_UNDER_ATTACK, INERT_KEY, INPUT_NOTE, OTHER, Notice, as_notice, restorer
+from simdfl.notices import (
+    CODES,
+    EXPLODED_UNDER_ATTACK,
+    INERT_KEY,
+    INPUT_NOTE,
+    OTHER,
+    Notice,
+    as_notice,
+    as_shown,
+    restorer,
+)
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert_keys import changed_keys, inert_keys, inert_notices
 
@@ -19,7 +29,7 @@ MOST_SHOWN = 20
 MOST_VARIANTS = 3
 INHERITED = "inherited_notices"
 """The attribute of a sweep's table of runs that holds its :func:`inherited_notices`."""
-_EXPECTED_OF_BASELINES = (INERT_KEY, EXPLODED_UNDER_ATTACK.code)
+ONLY_IN_SOME = Notice("The column notices says which keys act in only some of the protocols.", INERT_KEY)
 
 
 def inherited_notices(scenarios: Iterable[Scenario]) -> list[str]:
@@ -42,7 +52,8 @@ def own_notices(
     scenario: Scenario, notices: Sequence[str], main: Scenario, of_main: Sequence[str]
 ) -> list[Notice]:
     """Return those `notices` of a baseline that say something new beside the scenario `main` and its notices."""
-    others = [one for one in map(as_notice, notices) if one.code not in _EXPECTED_OF_BASELINES]
+    expected = {EXPLODED_UNDER_ATTACK, *inert_notices(scenario)}
+    others = [one for one in map(as_notice, notices) if one not in expected]
     if scenario.protocol.arithmetic == main.protocol.arithmetic:  # chosen for the audit of the main run
         others = [one for one in others if one.code != "unportable_rule"]
     return [notice for notice in [*inert_notices(scenario, main), *others] if notice not in of_main]
@@ -56,7 +67,7 @@ def sweep_notices(runs: pd.DataFrame, but: Collection[str] = ()) -> list[Notice]
 def shown_notices(runs: pd.DataFrame) -> list[str]:
     """Return one example of a sweep's notices for each code and key, and one sentence for all inherited ones."""
     inherited = runs.attrs.get(INHERITED, ())
-    rest = ["The column notices says which keys act in only some of the protocols."] if inherited else []
+    rest = [ONLY_IN_SOME] if inherited else []
     return [*_counted(runs, inherited, _kind), *rest]
 
 
@@ -92,6 +103,6 @@ def _counted(runs: pd.DataFrame, but: Collection[str], group_of: Callable[[Notic
 
 def sweep_notes(runs: pd.DataFrame) -> list[str]:
     """Return the notices of a sweep as its summary and its report show them."""
-    notices = shown_notices(runs)
+    notices = as_shown(shown_notices(runs))
     more = [f"{len(notices) - MOST_SHOWN} more are in the column notices."] if len(notices) > MOST_SHOWN else []
-    return [f"Note: {notice}" for notice in [*notices[:MOST_SHOWN], *more]]
+    return [*notices[:MOST_SHOWN], *more]

@@ -8,6 +8,7 @@ results.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any
 
@@ -31,14 +32,55 @@ from simdfl.scenario.schema import Scenario
 from simdfl.scenario.sections import Protocol
 from simdfl.support.formatting import listed
 
+ASKING = (
+    *("topology", "network.latency", "network.bandwidth", "network.jitter"),
+    *("learning.worker_momentum", "learning.initial_spread", "learning.compression.error_feedback"),
+    *("protocol.validators", "protocol.clip_radius", "protocol.download", "protocol.arithmetic"),
+    "protocol.gossip.degree",
+)
+"""The keys that name a method or a condition, so that a run which ignores one answers another question. The other
+keys tune a part, such as the chain, and a run without that part is still the one that was asked for."""
 
-def _has_own_graph(scenario: Scenario) -> bool:
+
+@dataclass(frozen=True)
+class Idle:
+    """A stated setting that cannot act in a run.
+
+    Parameters
+    ----------
+    key : str
+        Where it is stated.
+    sentence, cure : str
+        Why it cannot act, beginning with the key; and what to do if no run uses it.
+    part : str
+        Which part of the key's value is meant, if not the whole.
+    """
+
+    key: str
+    sentence: str
+    cure: str
+    part: str = ""
+
+    @property
+    def kind(self) -> tuple[str, str]:
+        """What identifies the setting in all runs of a comparison."""
+        return self.key, self.part
+
+    @property
+    def notice(self) -> Notice:
+        """The fact that a run states if it goes on."""
+        return Notice(f"{self.sentence}.", INERT_KEY, self.key)
+
+
+def has_own_graph(scenario: Scenario) -> bool:
+    """Return whether the user gives the graph, or the code that draws it."""
     return (
         scenario.topology.name in ("from_file", "graph_sequence", "mixing_matrix")
         or ":" in scenario.topology.name
     )
 
 
+REDRAWS = ", though the job's random draws may follow from it"
 DERIVED_KEYS = frozenset(marked(Scenario, DERIVED))
 CONDITIONS = tuple(
     (mark, frozenset(key for key in marks_by_key(Scenario) if is_within(key, [path])))
@@ -81,7 +123,7 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
     """Yield each key that is set and has no effect, with the words that say why."""
     protocol, traits = scenario.protocol.name, protocol_traits(scenario)
     for key in changed_keys(scenario):
-        if key.startswith("topology.") and (_has_own_graph(scenario) or is_routed(scenario)):
+        if key.startswith("topology.") and (has_own_graph(scenario) or is_routed(scenario)):
             continue  # it names and counts the peers, and its links can have values: the overlay has the notices
         if key == "learning.local_steps.moments" and attrgetter(key)(scenario) == "reset":
             continue  # every protocol and optimiser obeys it; only rescaling depends on them
@@ -91,8 +133,24 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
             is_declared = traits.has_stakes and not is_within(key, marked(Scenario, UNDECLARED))
             is_drawn_from = is_declared and key.removeprefix("protocol.") not in BESIDE_CONTRACTS
             redraws = is_drawn_from and not scenario.beacon.paired
-            caveat = ", though the job's random draws may follow from it" if redraws else ""
-            yield key, found.words + caveat
+            yield key, found.words + REDRAWS * redraws
+
+
+def idle_keys(scenario: Scenario) -> Iterator[Idle]:
+    """Yield those inert keys that belong to the question which the scenario asks."""
+    for key, words in inert_keys(scenario):
+        if is_within(key, ASKING):
+            yield Idle(key, f"{key} has no effect {words.removesuffix(REDRAWS)}", _way_out(scenario, key))
+
+
+def _way_out(scenario: Scenario, key: str) -> str:
+    """Return the cure for a key that no run uses."""
+    traits = protocol_traits(scenario)
+    if is_within(key, ["topology"]):
+        instead = "protocol.name: gossip_sgd" if traits.is_star else "network.routing: overlay"
+        return f"leave it out, or set {instead}"
+    user = None if traits.uses(key) else protocol_for(key) or Protocol().name
+    return f"leave it out, or set protocol.name: {user}" if user else "leave it out"
 
 
 def inert_notices(scenario: Scenario, beside: Scenario | None = None) -> list[Notice]:

@@ -6,43 +6,42 @@ key, so a scenario that runs as it is written gets no word.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import permutations
 from typing import Any
 
-from simdfl.errors import on_one_line
-from simdfl.notices import Notice
+from simdfl.notices import Notice, print_note
 from simdfl.plugins.registry import is_own
 from simdfl.scenario.applicability import is_routed, is_within, protocol_traits
 from simdfl.scenario.fields import Path
-from simdfl.scenario.inert_keys import inert_keys, protocol_for
+from simdfl.scenario.inert_keys import ASKING, has_own_graph, inert_keys, protocol_for
 from simdfl.scenario.keys import is_number
 from simdfl.scenario.load import Loaded
 from simdfl.scenario.parsing.locate import Tree, path_of
+from simdfl.scenario.parsing.overrides import SCHEDULE_LENGTHS
 from simdfl.scenario.parsing.yaml_text import inline
 from simdfl.scenario.rates import LOCAL, OUTER, unusable_rates
 from simdfl.scenario.schema import Scenario
 from simdfl.support.formatting import listed
 from simdfl.support.trees import value_at
 
-OVERRIDDEN_BY = {
-    "chain.profile": ("chain.block_time_s", "chain.gas_limit", "chain.finality_blocks", "chain.source"),
-    "chain.block_time_s": ("chain.source.params.block_time_s",),
-    "network.latency": ("network.latency_ms",),
-    "network.bandwidth": ("network.uplink_mbps", "network.downlink_mbps"),
-    "network.jitter": ("network.jitter_ms",),
+KEPT_BESIDE = {
     "learning.model.name": ("learning.nominal_parameters", "learning.nominal_flops"),
     "learning.nominal_parameters": ("learning.nominal_flops",),
     "learning.compression.name": ("learning.compression.error_feedback",),
-    "protocol.steps": (
-        "learning.optimiser.schedule.params.steps",
-        "learning.local_steps.optimiser.schedule.params.steps",
-    ),
+    "protocol.steps": SCHEDULE_LENGTHS,
 }
-"""Keys from which other values follow, with the keys that take the place of those values if they are stated."""
+"""Keys from which other values follow by default. Stated ones are choices of their own, and stay."""
+SILENCING = (
+    *("protocol.name", "protocol.participation", "protocol.arithmetic.name", "protocol.gossip.partners"),
+    *("network.latency_ms", "network.uplink_mbps", "network.downlink_mbps", "network.jitter_ms"),
+    *("network.routing", "network.server"),
+)
+"""Keys whose change can take the effect from others."""
+WRITTEN_OUT = {"adversaries", "membership", "faults", "topology", "beacon", "chain", "contracts", "output"}
+"""Only a program states all of these."""
 FEWEST_WEI = 1000
 """A smaller stake or reward was typically meant in ETH."""
 
@@ -88,8 +87,7 @@ class Edited:
 
     @cached_property
     def _touched(self) -> set[Path]:
-        changed = filter(self.tree.is_change, self.tree.origins)
-        return {path[: length + 1] for path in changed for length in range(len(path))}
+        return _touched(self.tree)
 
     def written(self, key: str) -> Any:
         """Return the value that the scenario or a change gives a key, or None."""
@@ -102,6 +100,24 @@ class Edited:
     def pins(self, key: str) -> bool:
         """Return whether the scenario states a key, and no change touches it."""
         return self.written(key) is not None and not self.changes(key)
+
+
+def _touched(tree: Tree) -> set[Path]:
+    changed = filter(tree.is_change, tree.origins)
+    return {path[: length + 1] for path in changed for length in range(len(path))}
+
+
+def inherited_keys(tree: Tree) -> set[str]:
+    """Return the keys that were stated for another run than the one now asked for, and so may have no effect.
+
+    These are the scenario's methods and conditions once a change replaces what they acted on, such as the
+    protocol. A file that simdfl has written out, as in a run's folder, asks for nothing but to be repeated.
+    """
+    touched = _touched(tree)
+    keys = list(ASKING) if any(path_of(key) in touched for key in SILENCING) else []
+    if tree.value.keys() >= WRITTEN_OUT:
+        keys = [*ASKING, *WRITTEN_OUT, "turns", "network.schedule", "protocol.checks", "protocol.rollback_steps"]
+    return {key for key in keys if path_of(key) not in touched}
 
 
 def undercuts(tree: Tree, scenario: Scenario) -> list[Undercut]:
@@ -121,19 +137,19 @@ def forewarn(tree: Tree, loaded: Loaded, said: set[str]) -> Loaded:
     found = undercuts(tree, loaded.scenario)
     for one in found:
         if one.key not in said:
-            print(f"simdfl: note: {on_one_line(one.sentence)}", file=sys.stderr, flush=True)
+            print_note(one.sentence)
     said.update(one.key for one in found)
     return replace(loaded, notices=(*loaded.notices, *(one.notice for one in found if one.is_pin)))
 
 
 def _overridden(edited: Edited) -> Iterator[Undercut]:
-    for key, others in OVERRIDDEN_BY.items():
+    for key, others in KEPT_BESIDE.items():
         is_new = edited.written(key) not in (None, edited.former(key))
         if not edited.changes(key) or not is_new or not _is_used(edited, key):
             continue
         if key == "learning.model.name" and edited.changes("learning.nominal_parameters"):
             continue  # the model is known to be a stand-in
-        pins = [other for other in others if edited.pins(other) and not _agrees(edited, key, other)]
+        pins = [other for other in others if edited.pins(other) and edited.written(other) != edited.written(key)]
         if pins:
             values = listed([f"{pin}: {inline(edited.written(pin))}" for pin in pins])
             sentence = (
@@ -145,16 +161,6 @@ def _overridden(edited: Edited) -> Iterator[Undercut]:
 
 def _is_used(edited: Edited, key: str) -> bool:
     return is_own(edited.scenario.protocol.name) or protocol_traits(edited.scenario).uses(key)
-
-
-def _agrees(edited: Edited, key: str, pin: str) -> bool:
-    """Return whether a stated value is the one that would follow from `key` anyway."""
-    if key != "chain.profile":
-        return bool(edited.written(pin) == edited.written(key))
-    from simdfl.chain.profiles import PROFILES  # it imports the contracts, which most scenarios do not need
-
-    profile = PROFILES.get(edited.scenario.chain.profile)
-    return profile is not None and getattr(profile, pin.removeprefix("chain.")) == edited.written(pin)
 
 
 def _too_many_attackers(edited: Edited) -> Iterator[Undercut]:
@@ -186,27 +192,6 @@ def _rule_bounds(scenario: Scenario) -> Iterator[str]:
     while rule.then is not None:
         rule, key = rule.then, f"{key}.then"
         yield f"{key}.params.f"
-
-
-def _after_the_end(edited: Edited) -> Iterator[Undercut]:
-    steps = edited.scenario.protocol.steps
-    for key, step in _planned_steps(edited.scenario):
-        if step < steps or not edited.changes("protocol.steps", key):
-            continue
-        yield Undercut(
-            key, f"{key} is {step}, which a run of {steps} steps never reaches; lower it, or add steps."
-        )
-
-
-def _planned_steps(scenario: Scenario) -> Iterator[tuple[str, int]]:
-    """Yield the steps in which something is to begin, by key."""
-    for section, groups in (("adversaries", scenario.adversaries), ("faults", scenario.faults)):
-        for index, group in enumerate(groups):
-            if group.name != "slow_link" and group.size(scenario.peers.count):
-                yield f"{section}.{index}.start_step", group.start_step
-    for index, moving in enumerate(scenario.membership):
-        for name in ("join_step", "leave_step"):
-            yield f"membership.{index}.{name}", getattr(moving, name) or 0
 
 
 def _schedule_cut_off(edited: Edited) -> Iterator[Undercut]:
@@ -260,8 +245,13 @@ def _unrouted_graph(edited: Edited) -> Iterator[Undercut]:
         return
     if edited.changes("peers.count") and not edited.changes("topology.name"):
         return  # the graph is only fitted to the new number of peers
-    is_own_graph = ":" in scenario.topology.name or scenario.topology.name == "from_file"
-    if protocol_traits(scenario).pattern == "all" and scenario.topology.name != "complete" and not is_own_graph:
+    traits = protocol_traits(scenario)
+    if (
+        traits.pattern == "all"
+        and traits.uses("topology")
+        and scenario.topology.name != "complete"
+        and not has_own_graph(scenario)
+    ):
         sentence = (
             f"In {scenario.protocol.name!r}, gradients go directly between all pairs of peers, whatever the "
             "topology is; with network.routing: overlay they follow its links."
@@ -289,20 +279,16 @@ def _ether_as_wei(edited: Edited) -> Iterator[Undercut]:
 def _without_effect(edited: Edited) -> Iterator[Undercut]:
     """Yield the changed keys that the protocol or other settings leave without effect."""
     scenario = edited.scenario
-    is_told = any(_unrouted_graph(edited))
     for key, words in inert_keys(scenario):
-        is_overridden = _is_used(edited, key) and any(map(edited.pins, OVERRIDDEN_BY.get(key, ())))
-        if not edited.changes(key) or is_overridden or (is_told and is_within(key, ["topology"])):
-            continue
-        user = "gossip_sgd" if is_within(key, ["topology"]) else protocol_for(key)
-        cure = f"; it acts under protocol.name: {user}" if user and not _is_used(edited, key) else ""
-        yield Undercut(key, f"{key} has no effect {words}{cure}.")
+        if edited.changes(key) and not is_within(key, ASKING):  # those are refused, unless a baseline uses them
+            user = protocol_for(key)
+            cure = f"; it acts under protocol.name: {user}" if user and not _is_used(edited, key) else ""
+            yield Undercut(key, f"{key} has no effect {words}{cure}.")
 
 
 Check = Callable[[Edited], Iterator[Undercut]]
 CHECKS: tuple[Check, ...] = (
     _overridden,
-    _after_the_end,
     _schedule_cut_off,
     _outer_for_local,
     _unusable_rates,

@@ -12,12 +12,11 @@ from dataclasses import replace
 
 from adversaries import ADVERSARIES, FAULTS
 from simdfl.errors import UserError
-from simdfl.notices import Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.plugins.protocols import SHIPPED, Traits, traits_if_valid, traits_of
 from simdfl.plugins.registry import find
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import MUST_APPLY, marked, protocol_traits, replay_steps
+from simdfl.scenario.applicability import MUST_APPLY, marked, replay_steps
 from simdfl.scenario.inert_keys import is_changed
 
 ABOUT_STAKES = ("false_remainder", "early_decryption", "reentry", "block_spam")
@@ -126,33 +125,6 @@ def without_effect(scenario: Scenario, others: Iterable[str] = ()) -> Iterator[t
 def _takes(key: str, traits: Traits) -> bool:
     """Return whether a key is accepted; any protocol that gossips models takes all of ``protocol.gossip``."""
     return traits.uses(key) or (key == "protocol.gossip" and traits.sends == "models")
-
-
-def unless_repeated(scenario: Scenario) -> str:
-    """Return the clause that a sentence on the last step needs in a job with spare steps."""
-    can_repeat = scenario.protocol.spare_steps and protocol_traits(scenario).uses("protocol.spare_steps")
-    return ", unless lost steps are repeated" if can_repeat else ""
-
-
-def too_late(scenario: Scenario) -> Iterator[Notice]:
-    """Yield a notice for each attack or fault that is to begin when the run has ended, or has no schedule."""
-    steps = scenario.protocol.steps
-    for key, groups in (("adversaries", scenario.adversaries), ("faults", scenario.faults)):
-        for index, group in enumerate(groups):
-            if group.name == "slow_link":
-                if (group.start_step, group.stop_step, group.period) != (0, None, 1):
-                    throughout = (
-                        f"{key}.{index} (slow_link) acts in all steps; network.schedule has slow periods."
-                    )
-                    yield Notice(throughout, "unscheduled", f"{key}.{index}")
-            elif group.start_step >= steps:
-                attack = f"{key}.{index} ({group.name})"
-                yield Notice(
-                    f"{attack} is to begin in step {group.start_step}, after all {steps} steps"
-                    f"{unless_repeated(scenario)}.",
-                    "after_end",
-                    f"{key}.{index}.start_step",
-                )
 
 
 def check_effects(scenarios: Iterable[Scenario]) -> None:

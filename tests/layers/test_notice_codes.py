@@ -4,7 +4,7 @@ import ast
 from functools import cache
 
 from simdfl import notices
-from simdfl.notice_codes import BY_SUBJECT, MEANINGS
+from simdfl.notice_codes import FACTS, MEANINGS, WARNINGS
 from simdfl.plugins.own_code import PACKAGES
 from tests.support.tiers import TESTS
 
@@ -60,4 +60,4 @@ def test_no_code_is_hidden_in_a_variable():
 
 
 def test_no_code_is_explained_twice():
-    assert sum(map(len, BY_SUBJECT.values())) == len(MEANINGS)
+    assert sum(map(len, [WARNINGS, *FACTS.values()])) == len(MEANINGS)

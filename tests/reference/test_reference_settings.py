@@ -72,7 +72,7 @@ def test_step_k_mixes_with_matrix_k(protocol, plan):
         x = weights @ (x - OUTER_RATE * (y if protocol == "gradient_tracking" else before))
         y = weights @ y + gradients(world, x) - before
     result = assert_ends_at(world, x.mean(axis=0))
-    assert not {"weights_ignored", "plan_ignored"} & set(codes(result))
+    assert "inert_key" not in codes(result)
     assert result.steps[-1]["finished_s"] < 5  # nobody has waited for a neighbour of another step
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import Any
 
 import numpy as np
@@ -16,6 +17,7 @@ from simdfl.scenario.load import SHIPPED, finish
 from simdfl.scenario.sweeps.points import load_plan
 from simdfl.scenario.undercuts import undercuts
 from simdfl.simulation import build
+from simdfl.simulation.setups.verified.chains import chain_profile
 
 DEMO = "byzantine_30pct"
 SCHEDULE = "learning.optimiser.schedule"
@@ -36,20 +38,17 @@ def keys_in_the_way(scenario: Any, changes: dict[str, Any]) -> list[str]:
 @pytest.mark.parametrize(
     ("scenario", "changes", "key"),
     [
-        (DEMO, {"chain.profile": "ethereum_l1"}, "chain.block_time_s"),
         ("open_training", {"peers.count": 24}, "contracts.assumed_byzantine"),
         (DEMO, {"adversaries.count": 7}, "contracts.assumed_byzantine"),
-        (DEMO, {"protocol.steps": 20}, "adversaries.0.start_step"),
         (DEMO, {"topology": "ring"}, "network.routing"),
         (DEMO, {"learning.optimiser": "adam"}, "learning.optimiser.learning_rate"),
         (DEMO, {"network.jitter": 10}, "network.jitter"),
         (DEMO, {"protocol.participation": 0.5}, "protocol.participation"),
         ("fedavg", {"learning.optimiser.learning_rate": 0.01}, "learning.local_steps.optimiser"),
         ("assurance", {"learning.nominal_parameters": 10**9}, "learning.nominal_flops"),
-        ("home_dsl", {"network.bandwidth": "gervais2016"}, "network.uplink_mbps network.downlink_mbps"),
         (KRUM, {"adversaries.count": 3}, "protocol.rule.then.params.f"),
         (
-            {SCHEDULE: {"name": "cosine", "params": {"steps": 100}}},
+            {SCHEDULE: {"name": "cosine", "params": {"steps": 80}}},
             {"protocol.steps": 300},
             f"{SCHEDULE}.params.steps",
         ),
@@ -103,7 +102,6 @@ def test_shipped_sweeps_get_no_note(name: str) -> None:
     [
         (DEMO, {"adversaries.count": 7}, "raise that to 7"),
         (DEMO, {"protocol.rule": "krum"}, "protocol.name: parameter_server"),
-        ("fedavg", {"topology": "ring"}, "protocol.name: gossip_sgd"),
     ],
 )
 def test_a_note_ends_with_its_cure(scenario: str, changes: dict[str, Any], cure: str) -> None:
@@ -113,24 +111,54 @@ def test_a_note_ends_with_its_cure(scenario: str, changes: dict[str, Any], cure:
 
 
 def test_a_sweep_notes_each_pinned_key_once() -> None:
-    plan = plan_given(DEMO, {"name": "x", "grid": {"chain.profile": ["app_chain", "ethereum_l1", "arbitrum"]}})
+    plan = plan_given("assurance", {"name": "x", "grid": {"learning.nominal_parameters": [10**8, 10**9]}})
     [note] = plan.notes
-    assert "chain.block_time_s" in note
+    assert "learning.nominal_flops" in note
+
+
+@pytest.mark.parametrize(
+    ("scenario", "changes", "key", "value"),
+    [
+        (DEMO, {"chain.profile": "ethereum_l1"}, "chain.block_time_s", None),
+        (DEMO, {"chain.profile": "ethereum_l1", "chain.block_time_s": 3}, "chain.block_time_s", 3),
+        (DEMO, {"chain.block_time_s": 3, "chain.profile": "ethereum_l1"}, "chain.block_time_s", 3),
+        ("home_dsl", {"network.bandwidth": "gervais2016"}, "network.uplink_mbps", None),
+        ("home_dsl", {"network.bandwidth": "gervais2016"}, "network.downlink_mbps", None),
+        ({"network.latency_ms": 5}, {"network.latency": "bitcoin2019"}, "network.latency_ms", None),
+        ({"network.jitter_ms": 5}, {"network.jitter": 0.5}, "network.jitter_ms", None),
+        ({"chain.block_time_s": 3, "chain.profile": "ethereum_l1"}, {}, "chain.block_time_s", 3),
+        (
+            {SCHEDULE: {"name": "cosine", "params": {"steps": 100}}},
+            {"protocol.steps": 9},
+            f"{SCHEDULE}.params",
+            {},
+        ),
+    ],
+)
+def test_a_change_wins_over_the_values_that_would_override_it(scenario, changes, key, value) -> None:
+    assert attrgetter(key)(load_given(scenario, changes, None, ()).scenario) == value
+
+
+def test_a_sweep_and_a_baseline_get_the_block_time_of_their_profile() -> None:
+    grid = {"chain.profile": ["app_chain", "ethereum_l1"]}
+
+    def blocks_s(**more: Any) -> list[float]:
+        plan = plan_given(DEMO, {"name": "x", "grid": grid, **more})
+        return [chain_profile(run.scenario).block_time_s for run in plan.runs]
+
+    assert blocks_s() == [2, 12]
+    assert blocks_s(set={"chain.block_time_s": 5}) == [5, 5]
+    given = {"chain.block_time_s": 3, "baselines": {"slow": {"chain.profile": "ethereum_l1"}}}
+    assert chain_profile(load_given(given, {}, None, None).baselines["slow"]).block_time_s == 12
 
 
 @pytest.mark.extended
 def test_python_prints_the_note_once_and_keeps_it_with_the_run(capsys: Any) -> None:
-    small = {
-        "peers": 4,
-        "protocol": {"steps": 1, "validators": 1},
-        "beacon.group": "ideal",
-        "chain.block_time_s": 3,
-    }
-    changes = {"chain.profile": "ethereum_l1", "learning.model": "logistic"}
+    small = {"peers": 4, "protocol": {"name": "all_reduce", "steps": 1}, "learning.nominal_parameters": 10**6}
     for _ in range(2):
-        run = simdfl.simulate(small, changes, twin=False)
-    assert capsys.readouterr().err.count("note: The scenario states chain.block_time_s: 3") == 1
-    assert [one.key for one in run.notices if one.code == "pinned_value"] == ["chain.block_time_s"]
+        run = simdfl.simulate(small, {"learning.model": "logistic"})
+    assert capsys.readouterr().err.count("note: The scenario states learning.nominal_parameters") == 1
+    assert [one.key for one in run.notices if one.code == "pinned_value"] == ["learning.nominal_parameters"]
 
 
 @pytest.mark.extended

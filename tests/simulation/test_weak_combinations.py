@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.nodes import ROUNDS, codes, run
+from tests.support.nodes import codes, run
 
 LARGE = {"learning.nominal_parameters": 1_000_000, "learning.nominal_flops": 3e10}
 MATCHED = {"protocol.gossip.partners": "random_matching"}
@@ -11,7 +11,6 @@ MATCHED = {"protocol.gossip.partners": "random_matching"}
 @pytest.mark.parametrize(
     ("code", "protocol", "weak", "cure"),
     [
-        ("unstable_order", "gossip_sgd", ROUNDS, {"protocol.gossip.order": "adapt_then_combine"}),
         ("biased_by_rule", "scaffold", {"protocol.rule": "krum"}, {"protocol.rule": "weighted_mean"}),
         ("biased_by_rule", "gradient_tracking", {"protocol.rule": "median"}, {"protocol.rule": "mean"}),
         (

@@ -16,7 +16,7 @@ from simdfl.scenario import load, scenario_digest
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation.assembly.overlay import draw_overlay
 from simdfl.simulation.setups.gossip import most_byzantine_in_a_step, most_byzantine_sources
-from tests.support.nodes import PlainFedAvg, codes, each_step, run, world_of
+from tests.support.nodes import PlainFedAvg, each_step, run, world_of
 from topologies import TopologyError, plans
 from topologies.formats import read_graph
 from topologies.mixing_matrices import read_mixing
@@ -141,21 +141,22 @@ def test_the_spectral_gap_is_that_of_the_plan(monkeypatch, dense):
 
 
 @pytest.mark.parametrize(
-    ("protocol", "changes", "code"),
+    ("protocol", "changes", "words"),
     [
-        ("gossip_sgd", {"protocol.rule": "median"}, "weights_ignored"),
-        ("async_gossip", {}, "weights_ignored"),
+        ("gossip_sgd", {"protocol.rule": "median"}, "not its weights"),
+        ("async_gossip", {}, "not its weights"),
         (
             each_step(lambda node: node.local_update(node.initial_weights), pattern="neighbours"),
             {},
-            "weights_ignored",
+            "not its weights",
         ),
-        ("all_reduce", {}, "plan_ignored"),
-        (PlainFedAvg, {}, "plan_ignored"),
+        ("all_reduce", {}, "weights have no effect"),
+        (PlainFedAvg, {}, "weights have no effect"),
     ],
 )
-def test_a_run_says_where_own_weights_have_no_effect(protocol, changes, code):
-    assert code in codes(run(protocol, {"topology": LAZY_RING, "protocol.steps": 1}, changes))
+def test_a_run_says_where_own_weights_have_no_effect(protocol, changes, words):
+    notices = run(protocol, {"topology": LAZY_RING, "protocol.steps": 1}, changes).summary["notices"]
+    assert [(notice.code, notice.key) for notice in notices if words in notice] == [("inert_key", "topology")]
 
 
 def test_drawn_partners_are_refused_beside_a_plan():

@@ -126,7 +126,7 @@ def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool 
         warning=guarantee_sentence(tables),
         setup=list(filter(None, [definition])),
         answers=illustrated,
-        notices=tables.notices,
+        warnings=[notice for notice in tables.notices if notice.is_warning],
         topics=topics,
         pictures=list(unused.values()),
         data=data_section(tables),
@@ -150,7 +150,7 @@ def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
         warning=_unfinished(tables),
         setup=setup_sentences(tables),
         answers=illustrated,
-        notices=[note.removeprefix("Note: ") for note in sweep_notes(tables.runs)],
+        notices=sweep_notes(tables.runs),
         pictures=list(unused.values()),
         sheets=[sheet for make in SWEEP_SHEETS for sheet in make(tables)],
     )

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from rich.console import Console
 
+from simdfl.notices import as_shown
 from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables
@@ -45,8 +46,8 @@ OPTIONAL = ("aggregator", "routing", "attack", "protocol", "Byzantine removed", 
 class Screen:
     """The parts of a short summary, from top to bottom.
 
-    ``opening``, ``closing`` and the first of the ``notices`` are never cut. ``extras`` and ``footer`` are shown
-    if there is room. ``rest`` says where all else is.
+    ``opening``, ``closing`` and the first of the ``notices`` are never cut, and warnings come before facts.
+    ``extras`` and ``footer`` are shown if there is room. ``rest`` says where all else is.
     """
 
     opening: Sequence[str]
@@ -83,9 +84,9 @@ class Screen:
         if rows < len(self.sheet.rows):
             parts.append(f"The first {rows} of {len(self.sheet.rows):,} rows.")
         parts += ["", *self.extras[:extras], *filter(None, self.closing)]
-        parts += [f"Note: {notice}" for notice in self.notices[:notices]]
+        parts += as_shown(self.notices)[:notices]
         if hidden := len(self.notices) - notices:
-            parts.append(f"Note: {hidden} more {'notices are' if hidden > 1 else 'notice is'} not shown here.")
+            parts.append(f"{hidden} more {'notices are' if hidden > 1 else 'notice is'} not shown here.")
         parts = [*parts, "", *self.footer] if is_roomy else list(filter(None, parts))
         for part in [*parts, self.rest]:
             if isinstance(part, Sheet):

@@ -3,7 +3,8 @@
 A mapping is merged key by key; any other value, and the empty mapping, replaces what was there. Anyone who
 changes a ``name`` starts with fresh ``params``, as those of the old name mean nothing to the new one; what the
 same batch of changes sets among them stays. A new size of a group of peers takes the place of the old one in the
-same way. Where a scenario has one group, its index may be left out.
+same way, and a change wins over the scenario's values that would override it. Where a scenario has one group,
+its index may be left out.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from simdfl.errors import UserError
 from simdfl.plugins.references import with_site_files
 from simdfl.scenario.fields import Path, partition_of_lists
 from simdfl.scenario.keys import DATASET, GROUPS, PARTITION, default_at, describe, is_amount, size_key
-from simdfl.scenario.parsing.locate import Origin, Tree, dotted, paths_in, read_value
+from simdfl.scenario.parsing.locate import Origin, Tree, dotted, path_of, paths_in, read_value
 from simdfl.scenario.parsing.normalise import canonical, respelled, tidy
 from simdfl.scenario.parsing.torch_objects import holds_recipe, implied_by
 from simdfl.support.trees import value_at
@@ -28,6 +29,19 @@ from simdfl.support.trees import value_at
 AFTER_ALL_LINES = 2**31
 SIZES = {"fraction", "count", "peers"}
 """Ways to say how large a group of peers is, of which a group has one."""
+OVERRIDDEN_BY = {
+    "chain.profile": ("chain.block_time_s", "chain.gas_limit", "chain.finality_blocks", "chain.source"),
+    "chain.block_time_s": ("chain.source.params.block_time_s",),
+    "network.latency": ("network.latency_ms",),
+    "network.bandwidth": ("network.uplink_mbps", "network.downlink_mbps"),
+    "network.jitter": ("network.jitter_ms",),
+}
+"""Keys from which other values follow, with the keys that take the place of those values if they are stated."""
+SCHEDULE_LENGTHS = (
+    "learning.optimiser.schedule.params.steps",
+    "learning.local_steps.optimiser.schedule.params.steps",
+)
+"""They follow a change of ``protocol.steps`` if they were equal to it."""
 OF_ANY_FORM = {
     ("peers", "table"),
     ("learning", "dataset", "params", "file"),
@@ -129,6 +143,8 @@ def apply(tree: Tree, changes: Iterable[Change]) -> None:
             _forget_params(tree, here, path, canonical(tree.value, path, change.value), fresh)
         if path[-1] in SIZES and change.value is not None:
             _forget_sizes(tree, here, path, fresh)
+        if change.value is not None:
+            _forget_overriding(tree, path, fresh)
         _put(tree, here, path, change)
         fresh.add(path)
 
@@ -273,3 +289,16 @@ def _forget_sizes(tree: Tree, here: Any, path: Path, fresh: set[Path]) -> None:
     for where in [(*path[:-1], key) for key in SIZES if key != path[-1]]:
         if where[-1] in here and where not in fresh:
             tree.forget(where, here.pop(where[-1]))
+
+
+def _forget_overriding(tree: Tree, path: Path, fresh: set[Path]) -> None:
+    """Drop the scenario's values that would override a change at `path`, but not what a change has set."""
+    overriding = list(map(path_of, OVERRIDDEN_BY.get(dotted(path[:2]), ())))
+    if path == ("protocol", "steps"):
+        steps = value_at(tree.value, path) or default_at(path)
+        overriding = [key for key in map(path_of, SCHEDULE_LENGTHS) if value_at(tree.value, key) == steps]
+    for where in overriding:
+        if (value := value_at(tree.value, where)) is None:
+            continue
+        if not any(part in fresh or tree.is_change(part) for part in paths_in(where, value)):
+            tree.forget(where, value_at(tree.value, where[:-1]).pop(where[-1]))

@@ -103,11 +103,12 @@ _UNLESS_RANDOM_PARTNERS = NoEffect(
 class Gossip(Section):
     """How peers with models of their own exchange them (gossip_sgd)."""
 
-    order: Literal["combine_and_adapt", "adapt_then_combine"] = Field(
-        default="combine_and_adapt",
+    order: Literal["auto", "combine_and_adapt", "adapt_then_combine"] = Field(
+        default="auto",
         description=(
             "What gossip_sgd exchanges: the models that the gradients are taken at (combine_and_adapt, as in the "
-            "paper), or the models after the local step (adapt_then_combine)."
+            "paper), or the models after the local step (adapt_then_combine). auto: the second with local "
+            "steps, which make the first oscillate; else the first."
         ),
     )
     partners: Literal["all", "one_peer_exponential", "random_matching", "random_neighbours", "random_regular"] = (
@@ -173,7 +174,8 @@ class Protocol(Section):
         json_schema_extra=derivable,
         description="Steps after which every peer's error-feedback residual and local moments restart, so that "
         "checkers can replay them; it needs checks: all and no validators. 0: nothing is replayed. auto: 8, if "
-        "there is such a state and it can be replayed.",
+        "there is such a state and it can be replayed. all_reduce restarts its state at this period too, as the "
+        "twin of such a job does.",
     )
     clip_radius: Annotated[Radius, LIVE] = Field(
         default=1.0,

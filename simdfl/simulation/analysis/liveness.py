@@ -61,7 +61,8 @@ def liveness_notices(world: World, outcome: str) -> Iterator[Notice]:
     yield from lacking_updates_notices(world, outcome)
     if terms.grace_percent:
         yield from left_out_notices(world)
-        yield from _weak_grace_notices(terms)
+        if "grace_percent" in world.scenario.contracts.model_fields_set:
+            yield from _weak_grace_notices(terms)
     lost = (row for row in world.observer.removals if row["kind"] != "banned" or row["reason"] == KEPT_SECRET)
     if punished := len({row["peer"] for row in lost} & world.honest):
         yield Notice(

@@ -32,7 +32,7 @@ def rollback_figures(world: World) -> Row:
 
 
 def rollback_notices(world: World) -> Iterator[Notice]:
-    """Yield a notice if an open challenge shortens the result, if K means nothing, or if nothing can settle."""
+    """Yield a notice if an open challenge shortens the result, or if nothing can settle."""
     if world.job is None or world.chain is None:
         return
     rollbacks, end = world.chain.history.rollbacks, max(world.observer.steps, default=-1) + 1
@@ -43,16 +43,8 @@ def rollback_notices(world: World) -> Iterator[Notice]:
             "untallied_challenge",
             "protocol.rollback_steps",
         )
-    terms, declared = world.job.terms, world.scenario.protocol.rollback_steps
-    if terms.exact_rollbacks:
-        if declared not in ("auto", terms.rollback_steps):
-            yield Notice(
-                f"protocol.rollback_steps: {declared} acts like auto, as with checkers a rollback undoes only "
-                "the steps from an invalid gradient on; write auto.",
-                "exact_rollbacks",
-                "protocol.rollback_steps",
-            )
-    elif (needed := 2 * terms.rollback_steps) > terms.steps:
+    terms = world.job.terms
+    if not terms.exact_rollbacks and (needed := 2 * terms.rollback_steps) > terms.steps:
         cure = "lower K with more protocol.validators" if terms.shows else "set protocol.checks"
         can_lower = not terms.shows or terms.rollback_steps > terms.window + 1
         yield Notice(

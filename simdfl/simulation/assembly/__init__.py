@@ -5,7 +5,8 @@
 * ``roles``: who attacks, fails, joins late or leaves (``adversaries``, ``faults``, ``membership``)
 * ``byzantine_relays``: attackers as relays and as block proposers
 * ``turns``: who changes behaviour during the run (``turns``)
-* ``overlay``: the peers' graph (``topology``)
+* ``slow_links``: the faults that narrow a link for some steps
+* ``overlay``, ``graph_use``: the peers' graph, and what a protocol ignores of it (``topology``)
 * ``link_conditions``: latency, bandwidth, loss and their schedule (``network``)
 * ``traffic``: a forecast that chooses the network's engine (``network.fidelity``)
 * ``placement``, ``peer_names``: the peers' sites, devices and names (``peers``)

@@ -90,12 +90,6 @@ def draw_conditions(
     one_way_s, jitter = np.array(latency.one_way_s), np.array(latency.jitter)
     if section.latency_ms is not None:
         one_way_s = np.full_like(one_way_s, section.latency_ms * 1e-3)
-        if section.latency != NetworkSection().latency:
-            notify(
-                f"network.latency_ms replaces the latencies of {latency.name}; leave it out to use these.",
-                "table_latencies_replaced",
-                "network.latency_ms",
-            )
     return Conditions(
         regions=regions,
         region_latency_s=one_way_s,

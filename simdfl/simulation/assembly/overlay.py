@@ -11,16 +11,16 @@ import numpy as np
 import topologies
 from simdfl.errors import UserError
 from simdfl.network.routes import BANDWIDTH, LATENCY, Routes
-from simdfl.notices import INPUT_NOTE, notify
+from simdfl.notices import INERT_KEY, INPUT_NOTE, notify
 from simdfl.peers.behaviour import Behaviour, overrides
-from simdfl.plugins.protocols import shipped_with, traits_of
+from simdfl.plugins.protocols import traits_of
 from simdfl.plugins.registry import bind_rest, find
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import uses_overlay
-from simdfl.scenario.inert_keys import is_routed
 from simdfl.scenario.resolve.peer_count import graph_options
 from simdfl.scenario.sections import Topology
+from simdfl.simulation.assembly.graph_use import idle_in_graph, tell_of_lost_sums, value_kinds
 from topologies.measures import is_honest_connected
 from topologies.overlays import cut_off, listed, names_of, one_way_links
 from topologies.plans import PLAN
@@ -73,6 +73,18 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
     raise _cut(first, scenario, byzantine, is_fixed)
 
 
+def draw_graph(scenario: Scenario, rng: Rng) -> nx.Graph:
+    """Return the topology's first draw, whatever the protocol and its attackers make of it.
+
+    Raises
+    ------
+    UserError, TopologyError
+        If the topology refuses its parameters.
+    """
+    draw, _ = _drawer(scenario)
+    return draw(rng.stream("overlay", 0))
+
+
 def _can_do_without(scenario: Scenario) -> bool:
     """Return whether the default topology may stand in for one that cannot be drawn, as neither has an effect."""
     is_drawn = scenario.topology.name in topologies.TOPOLOGIES.keys() - topologies.GIVEN
@@ -88,7 +100,7 @@ def _drawer(scenario: Scenario) -> tuple[Callable[[np.random.Generator], nx.Grap
         for key in section.params.keys() - params.keys():
             notify(
                 f"topology.params.{key} has no effect on a graph that is given whole.",
-                "unused_parameter",
+                INERT_KEY,
                 f"topology.params.{key}",
             )
         return lambda stream: topologies.build(chosen, n, stream, **params), True
@@ -136,6 +148,7 @@ def _peers(overlay: nx.Graph, peers: list[int]) -> str:
 
 def _for_protocol(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
     """Return the overlay, without its plan if the protocol follows none."""
+    tell_of_lost_sums(overlay, scenario)
     _tell(overlay, scenario)
     if not traits_of(scenario.protocol.name).follows_directions:
         overlay.graph.pop(PLAN, None)
@@ -146,31 +159,10 @@ def _tell(overlay: nx.Graph, scenario: Scenario) -> None:
     """Say what was assumed of the graph and what becomes of its directions."""
     for note in overlay.graph.get("notes", ()):
         notify(note, INPUT_NOTE, "topology")
-    one_way, protocol = one_way_links(overlay), scenario.protocol.name
-    traits = traits_of(protocol)
-    is_own, has_values = "notes" in overlay.graph, any(values for _, _, values in overlay.edges(data=True))
-    if is_own and not (traits.uses("topology") or is_routed(scenario) or has_values):
-        notify(
-            f"topology: the graph's links have no effect in {protocol!r}, where no peer relays for another.",
-            "unused_links",
-            "topology",
-        )
-    if PLAN in overlay.graph and not traits.follows_directions:
-        what = "the matrix's weights have" if overlay.graph[PLAN].has_own_weights else "the graphs' order has"
-        notify(
-            f"topology: {what} no effect in {protocol!r}, whose peers do not mix with their neighbours; it gets "
-            "the links of all steps at once.",
-            "plan_ignored",
-            "topology",
-        )
-    if one_way and not traits.follows_directions:
-        notify(
-            f"topology: {one_way} links lead one way only, and {protocol!r} takes them as undirected; only "
-            f"{' and '.join(shipped_with('follows_directions'))} follow directions.",
-            "directions_ignored",
-            "topology",
-        )
-    elif one_way:
+    for idle in idle_in_graph(overlay, scenario):
+        notify(idle.notice)
+    one_way = one_way_links(overlay)
+    if one_way and traits_of(scenario.protocol.name).follows_directions:
         arcs = overlay.graph["arcs"]
         apart = sorted(set(arcs) - max(nx.strongly_connected_components(arcs), key=len))
         notify(
@@ -192,23 +184,10 @@ def _tell(overlay: nx.Graph, scenario: Scenario) -> None:
 
 def make_routes(scenario: Scenario, overlay: nx.Graph) -> Routes | None:
     """Return the latencies and bandwidths of the overlay's links; None if it has none, or they have no effect."""
-    kinds = {kind for _, _, values in overlay.edges(data=True) for kind in values}
-    if kinds and (traits := traits_of(scenario.protocol.name)).is_star:
-        notify(
-            f"topology: latencies and bandwidths of links have no effect in {scenario.protocol.name!r}, whose "
-            f"peers talk to the {traits.host_name} only.",
-            "unused_link_values",
-            "topology",
-        )
-        return None
-    if LATENCY in kinds and scenario.network.latency_ms is not None:
-        notify(
-            "network.latency_ms replaces the latencies of the topology's links; leave it out to use these.",
-            "link_latencies_replaced",
-            "network.latency_ms",
-        )
-        kinds.remove(LATENCY)
-    if not kinds:
+    kinds = value_kinds(overlay)
+    if scenario.network.latency_ms is not None:
+        kinds.discard(LATENCY)
+    if not kinds or traits_of(scenario.protocol.name).is_star:
         return None
     for kind, words in ((LATENCY, "latency"), (BANDWIDTH, "bandwidth")):
         given = sum(kind in values for _, _, values in overlay.edges(data=True))

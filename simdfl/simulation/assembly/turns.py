@@ -149,8 +149,5 @@ class Turns:
                 world.observer.note_byzantine(change.peer)
         for change in due:
             world.peers[change.peer].become(change.behaviour)
-            factor = change.behaviour.link_factor()
-            if factor != 1.0:
-                world.network.narrow_line(change.peer, factor)
         let_peers_meddle(world)
         world.observer.goal = attack_goal([peer.behaviour for peer in world.peers], world.training.engine.dataset)

@@ -15,8 +15,8 @@ from typing import Any
 import numpy as np
 
 from simdfl.learning.poison import Poison, Shortened
-from simdfl.notices import NEVER_ACTED, Notice, as_notice
-from simdfl.peers.behaviour import Behaviour, Byzantine, Turn, overrides
+from simdfl.notices import INERT_KEY, NEVER_ACTED, Notice, as_notice
+from simdfl.peers.behaviour import Behaviour, Byzantine, Turn, link_factor_in, overrides
 from simdfl.peers.powers import Powers
 from simdfl.simulation.recording.result import Row
 
@@ -34,8 +34,8 @@ class Group:
     start_step: int
     is_attack: bool
     steps: set[int] = field(default_factory=set)
-    acts_throughout: bool = False
-    """Whether it has changed the peer's link, which lasts from then on."""
+    narrowing: Behaviour | None = None
+    """A member that can change its link, which acts in all steps of its schedule."""
 
 
 class Acts:
@@ -92,10 +92,10 @@ class Acts:
     def _count(self, group: Group) -> int:
         """Return the steps with an act, without those that a protocol has only asked about in advance."""
         begun = range(len(self._finished) + self._has_unfinished_step)
-        if group.acts_throughout:
-            count = len(begun[min(group.steps) :])
-        else:
-            count = sum(step in begun for step in group.steps)
+        acted = group.steps.intersection(begun)
+        if group.narrowing is not None:
+            acted |= {step for step in begun if link_factor_in(group.narrowing, step) != 1.0}
+        count = len(acted)
         return min(count, self.last_step() + 1)
 
     def figures(self) -> Row:
@@ -123,7 +123,7 @@ class Acts:
         explained = {
             notice.key.removesuffix(".start_step")
             for notice in map(as_notice, said)
-            if notice.code in ("idle_behaviour", "unused_in_run", "after_end")
+            if notice.code in (INERT_KEY, "unused_in_run")
         }
         for group in self._groups:
             if not self._count(group) and group.key not in explained:
@@ -194,15 +194,15 @@ class CountedCrash(Counted):
 
 
 class CountedLink(Counted):
-    """A changed link acts in every step from the one in which it is set."""
+    """A changed link is asked for once, and acts in every step of its schedule."""
+
+    def __init__(self, acts: Acts, group: Group, behaviour: Behaviour, decision: str) -> None:
+        super().__init__(acts, group, behaviour, decision)
+        group.narrowing = behaviour
 
     def __call__(self) -> Any:
         """Return the factor on the link's bandwidth."""
-        factor = self._decide()
-        if factor != 1.0:
-            self._group.acts_throughout = True
-            self._group.steps.add(self._acts.present_step)
-        return factor
+        return self._decide()
 
 
 class CountedFreedom(Counted):

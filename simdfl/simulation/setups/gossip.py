@@ -21,6 +21,7 @@ from simdfl.rng import Rng
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation.assembly.deadlines import Need, need_to_send
+from simdfl.simulation.assembly.graph_use import idle_weights
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
@@ -28,8 +29,6 @@ from topologies.plans import PLAN
 
 ALONE = ("mean", "mixing", "self_centred_clip")
 """Rules that judge a model by itself."""
-WEIGHING = (*ALONE, "adaptive_self_centred_clip")
-"""Rules that use the mixing weights."""
 REMEMBERING = {"fools_gold", "afa", "clipped_clustering"}
 """Rules that keep a memory of rows, which a neighbourhood with absent members cannot number."""
 
@@ -49,12 +48,16 @@ class GossipSgd(Setup):
         gossip = scenario.protocol.gossip
         partners = make_partners(gossip.partners, world.network.overlay, gossip.degree, rng)
         _check_partners(world, gossip.partners)
+        order = gossip.order
+        if order == "auto":
+            order = "combine_and_adapt" if scenario.learning.local_steps is None else "adapt_then_combine"
+            world.chosen["protocol.gossip.order"] = lambda: order
         job = GossipJob(
             training,
             StepEngine(training.optimiser, training.engine.model.lanes),
             make_rules(world, partners),
             partners,
-            gossip.order,
+            order,
             scenario.protocol.steps,
             scenario.peers.count,
             float(deadlines(scenario)["reveal_s"]),
@@ -64,7 +67,7 @@ class GossipSgd(Setup):
         )
         kind: Any = GossipSgdPeer if world.traits.is_synchronous else AsyncGossipPeer
         world.peers.extend(kind(seat, job) for seat in seats)
-        world.notices += _weak_combinations(world)
+        world.notices += _stale_copies(world)
         world.notices += unused_weights(world, world.traits.is_synchronous)
         if not world.traits.is_synchronous:
             world.late_notices.append(lambda: _unmerged_models(job.peers))
@@ -76,9 +79,9 @@ class AsyncGossip(GossipSgd):
     traits = SHIPPED["async_gossip"]
 
 
-def _weak_combinations(world: World) -> Iterator[Notice]:
-    """Yield a notice for each choice under which gossip can learn badly without any attacker."""
-    gossip, rounds = world.scenario.protocol.gossip, world.scenario.learning.local_steps
+def _stale_copies(world: World) -> Iterator[Notice]:
+    """Yield a notice if compression makes gossip learn badly without any attacker."""
+    gossip = world.scenario.protocol.gossip
     has_changing_partners = gossip.partners != "all" or not world.traits.is_synchronous
     plan = world.network.overlay.graph.get(PLAN)
     has_changing_partners |= plan is not None and len(plan.steps) > 1
@@ -90,29 +93,11 @@ def _weak_combinations(world: World) -> Iterator[Notice]:
             "stale_copies",
             "learning.compression",
         )
-    if world.traits.is_synchronous and rounds is not None and gossip.order == "combine_and_adapt":
-        yield Notice(
-            "With local steps, the order combine_and_adapt can make the peers' models oscillate; set "
-            "protocol.gossip.order: adapt_then_combine, as decentralised local SGD does.",
-            "unstable_order",
-            "protocol.gossip.order",
-        )
 
 
 def unused_weights(world: World, mixes_by_weights: bool) -> Iterator[Notice]:
     """Yield a notice if the protocol or its rule takes only the links of a user's mixing matrix."""
-    plan, protocol = world.network.overlay.graph.get(PLAN), world.scenario.protocol
-    is_weighing = protocol.rule.name in WEIGHING or is_own_gossip_rule(protocol.rule.name)
-    if plan is None or not plan.has_own_weights or (mixes_by_weights and is_weighing):
-        return
-    reason = f"the aggregator {protocol.rule.name!r} weighs all neighbours alike"
-    if not mixes_by_weights:
-        reason = f"{protocol.name!r} does not mix by them"
-    yield Notice(
-        f"topology: only the links of the mixing matrix count, and not its weights, as {reason}.",
-        "weights_ignored",
-        "topology",
-    )
+    return (idle.notice for idle in idle_weights(world.network.overlay, world.scenario, mixes_by_weights))
 
 
 def _unmerged_models(peers: Sequence[Any]) -> Iterator[Notice]:

@@ -13,7 +13,6 @@ from simdfl.learning.engine import local_steps
 from simdfl.learning.optimisation import compression, optimisers, schedules
 from simdfl.learning.partitioning import partitioners
 from simdfl.learning.portable.compiling import portable
-from simdfl.notices import SimdflNotice
 from simdfl.scenario.from_python import plan_given
 from simdfl.scenario.load import SHIPPED, load, loads, published
 from simdfl.scenario.resolve.defaults import ALWAYS_PORTABLE
@@ -78,9 +77,11 @@ def test_a_stored_scenario_gives_its_baselines_their_arithmetic_again():
     assert loads(published(loaded.scenario, loaded.derived)).baselines == loaded.baselines
 
 
-def test_a_sweep_of_the_demo_falls_back_by_point_and_says_so():
-    with pytest.warns(SimdflNotice, match="learning.optimiser"):
-        plan = plan_given(DEMO, {"name": "x", "grid": {"learning.optimiser.name": ["optax:lion", "sgd"]}})
+def test_a_sweep_of_the_demo_falls_back_by_point_and_says_so(capsys):
+    plan = plan_given(
+        DEMO, {"name": "x", "seeds": [1], "grid": {"learning.optimiser.name": ["optax:lion", "sgd"]}}
+    )
+    assert capsys.readouterr().err.count("note: protocol.arithmetic") == 1
     assert [run.scenario.protocol.arithmetic.name for run in plan.runs] == ["exact", "portable"]
 
 

@@ -66,7 +66,7 @@ def test_a_run_says_who_has_left_and_whether_an_attack_comes_too_late(start_step
     said = " ".join(sentences(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0)))
     assert "1 peer chose to leave" in said
     assert "stake of 12300000 ETH" in said
-    assert ("after all 3 steps" in said) == (start_step == 3)
+    assert ("no effect in a run of 3 steps" in said) == (start_step == 3)
 
 
 @pytest.mark.parametrize(
@@ -138,7 +138,9 @@ def test_an_aborted_run_says_so_as_it_is() -> None:
     )
     assert "aborted: lost [/x]" in text_of(aborted)
     assert cells(outcome_sheet(aborted), "outcome")["main"] == "aborted: lost [/x]"
-    assert "Note: lanes [/bold] and [red]" in text_of(with_figures("main", notices=["lanes [/bold] and [red]"]))
+    assert "Warning: lanes [/bold] and [red]" in text_of(
+        with_figures("main", notices=["lanes [/bold] and [red]"])
+    )
 
 
 def test_every_removal_is_told_with_its_loss() -> None:

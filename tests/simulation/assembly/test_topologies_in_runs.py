@@ -144,7 +144,10 @@ def test_all_reduce_uses_the_values_of_links_and_else_says_that_links_have_no_ef
 
 def test_a_stated_latency_replaces_those_of_the_links_and_says_so():
     run = world({"topology": ring(latency_ms=900), "network.latency_ms": 10, "network.access_latency_ms": 0})
-    assert (run.network.conditions.one_way_s(0, 1), said(run, "replaces")) == (0.01, True)
+    assert (run.network.conditions.one_way_s(0, 1), said(run, "no effect beside network.latency_ms")) == (
+        0.01,
+        True,
+    )
 
 
 def test_byzantine_peers_that_cut_a_fixed_graph_are_named_but_cannot_cut_a_server_off():
@@ -231,7 +234,7 @@ def test_deadlines_allow_for_the_slowest_device_and_the_narrowest_link():
 @pytest.mark.parametrize("table", [{}, {"network.latency": np.full((4, 4), 9.0)}])
 def test_one_latency_for_all_says_that_it_replaces_a_chosen_table(table):
     made = world({"peers.count": 4, "topology": "ring", "network.latency_ms": 50, **table})
-    assert said(made, "network.latency_ms replaces") == bool(table)
+    assert said(made, "no effect beside network.latency_ms") == bool(table)
 
 
 @pytest.mark.parametrize(

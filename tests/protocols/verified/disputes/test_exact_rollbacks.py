@@ -157,7 +157,7 @@ def test_a_number_of_steps_acts_like_auto_and_the_run_says_so(steps):
     _, auto = calm_run(*CHECKED, striking(3))
     _, numbered = run_small(*CHECKED, striking(3), f"protocol.rollback_steps={steps}")
     assert np.array_equal(numbered.params, auto.params)
-    assert codes(numbered) - codes(auto) == {"exact_rollbacks"}
+    assert codes(numbered) - codes(auto) == {"inert_key"}
     assert "nothing_settled" not in codes(auto)
 
 

@@ -85,8 +85,7 @@ def test_figures_and_notices_count_the_repeated_steps():
     assert len(ends_s) == STEPS + 4
     assert result.summary["update_s"] == pytest.approx((ends_s[-1] - ends_s[0]) / (STEPS - 1))
     assert [group["steps"] for group in result.summary["acts"]] == [1, 1]
-    [notice] = [notice for notice in result.summary["notices"] if notice.code == "after_end"]
-    assert "unless lost steps are repeated" in notice
+    assert not [notice for notice in result.summary["notices"] if "start_step" in notice]
     assert result.summary["updates_skipped"] == 0
     assert sum(row["function"] == "post" for row in result.calls) <= 10 * STEPS
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import gzip
 import json
+import re
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterator
@@ -82,6 +83,7 @@ COVERED: dict[str, tuple[Any, ...]] = {
     "learning.local_steps.optimiser.schedule.name": (None, "constant"),
     "learning.compression.name": ("none", "float16", "int8", "stochastic", "top_k", "plain_top_k"),
     **dict.fromkeys(("learning.partition", "learning.initial_weights", "learning.local_steps.epochs"), (None,)),
+    "learning.compression.params.scale": (None,),
     **{f"learning.optimiser.params.{key}": (None, 0) for key in ("momentum", "weight_decay")},
     **{f"learning.local_steps.optimiser.params.{key}": (None, 0) for key in ("momentum", "nesterov", "decay")},
 }
@@ -111,6 +113,8 @@ class Job:
 
     def __init__(self, manifest: dict[str, Any]) -> None:
         self._configuration = manifest["configuration"]
+        revision = [int(number) for number in re.findall(r"\d+", manifest.get("version", "0"))]
+        self._keeps_powers = revision < [0, 10, 0, 3] or self["learning.local_steps.moments"] == "rescaled"
         for key, values in COVERED.items():
             require(self[key] in values, f"this checker does not cover {key}: {self[key]!r}")
         require(self["learning.batch_size"] != "full", "this checker does not cover learning.batch_size: full")
@@ -184,7 +188,7 @@ class Job:
         given = {"beta": 0.9, "b1": 0.9, "b2": 0.95, "eps": 1e-8, "weight_decay": 0.0}
         beta, b1, b2, eps, decay = ((self[f"{key}.params"] or {}).get(*each) for each in given.items())
         y, m, v = flush(weights), np.zeros_like(weights), np.zeros_like(weights)
-        p = q = flush(1)
+        p = q = flush(int(self._keeps_powers))
         s = before = np.zeros_like(weights)
         for number, batch in enumerate(batches, 1):
             g = self.gradient(y, batch, batch_keys[number - 1])
@@ -197,13 +201,16 @@ class Job:
             elif self[f"{key}.name"] == "adamw":
                 m, v = add(mul(b1, m), mul(1 - b1, g)), add(mul(b2, v), mul(1 - b2, mul(g, g)))
                 p, q = mul(p, b1), mul(q, b2)
-                u = mul(v, div(1, sub(1, q)))
+                if not self._keeps_powers:
+                    p, q = add(p, 1 - b1), add(q, 1 - b2)
+                of_m, of_v = (sub(1, p), sub(1, q)) if self._keeps_powers else (p, q)
+                u = mul(v, div(1, of_v))
                 if self["learning.local_steps.moments"] == "rescaled":
                     s = add(s, mul(1 / (1 - b1), m) if number == count else m)
                     whole = div(s, add(sqrt(add(u, mul(0.1 / len(u), total(u, 0)))), eps))
                     g, before, s = sub(whole, before), whole, flush(s)
                 else:
-                    g = div(mul(m, div(1, sub(1, p))), add(sqrt(u), eps))
+                    g = div(mul(m, div(1, of_m)), add(sqrt(u), eps))
                 g = add(g, mul(decay, y))
             y, m = flush(add(y, mul(-self[f"{key}.learning_rate"], g))), flush(m)
         return flush(sub(flush(weights), y))

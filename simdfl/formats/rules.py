@@ -48,16 +48,25 @@ class Rules:
     def of_task(self) -> dict[str, Any]:
         """The keywords of :func:`~simdfl.learning.task.load_task`."""
         from simdfl.formats.earlier_data import data_reader
-        from simdfl.formats.earlier_models import model_maker
+        from simdfl.formats.earlier_models import loss_arguments, model_maker
 
-        return {"read": data_reader(self.revision), "make": model_maker(self.revision)}
+        return {"read": data_reader(self.revision), "make": model_maker(self.revision)} | loss_arguments(
+            self.revision
+        )
 
     @property
     def of_optimisers(self) -> dict[str, Any]:
-        """The keywords of ``make_optimiser`` and ``make_local_steps``."""
-        from simdfl.formats.earlier_models import optimiser_arguments
+        """The keywords of ``make_optimiser``."""
+        from simdfl.formats.earlier_optimisers import optimiser_arguments
 
         return optimiser_arguments(self.revision)
+
+    @property
+    def of_local_steps(self) -> dict[str, Any]:
+        """The keywords of ``make_local_steps``."""
+        from simdfl.formats.earlier_optimisers import local_step_arguments
+
+        return local_step_arguments(self.revision)
 
     def add_parameters(self, learning: Settings, in_effect: Mapping[str, Any]) -> None:
         """Add to the section ``learning`` of a ``scenario.yaml`` the default parameters that its run took."""

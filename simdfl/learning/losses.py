@@ -5,6 +5,7 @@ The first metric of a loss is the one that tables and plots call ``accuracy``: h
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -39,12 +40,15 @@ class Loss:
         Whether it is known to be a mean over the samples, so that a batch may be padded or split.
     ignores_labels : bool
         Whether some positions have the label ``IGNORED``, and count in no mean.
+    class_weights : tuple of float, optional
+        The weight that a label of each class has in the mean.
     """
 
     mean: Callable[[Array, Array], Array]
     metrics: Metrics | None = None
     is_by_sample: bool = False
     ignores_labels: bool = False
+    class_weights: tuple[float, ...] | None = None
 
     @property
     def has_classes(self) -> bool:
@@ -160,7 +164,9 @@ TASKS = {"classification": None, "regression": regression_metrics, "multi_label"
 """The metrics of a user's own loss, by what it says of its targets."""
 
 
-def _cross_entropy(*, weight: Sequence[float] | None = None, label_smoothing: float = 0.0) -> Loss:
+def _cross_entropy(
+    *, weight: Sequence[float] | None = None, label_smoothing: float = 0.0, log_probabilities: bool | None = None
+) -> Loss:
     """Return the mean softmax cross-entropy of logits and class labels, as torch's ``CrossEntropyLoss``.
 
     Parameters
@@ -169,6 +175,8 @@ def _cross_entropy(*, weight: Sequence[float] | None = None, label_smoothing: fl
         One for each class. A batch's loss is the weighted mean of its samples' losses.
     label_smoothing : float
         The share of a target that is spread evenly over all classes.
+    log_probabilities : bool, optional
+        Whether a model of your own must return these, as for torch's ``NLLLoss``, which this loss then equals.
     """
     if not 0 <= label_smoothing <= 1:
         raise UserError(f"label_smoothing: must be between 0 and 1, got {label_smoothing}")
@@ -230,7 +238,8 @@ def _with_options(
     mean: Callable[..., Array], metrics: Metrics | None, is_by_sample: bool, **options: Any
 ) -> Loss:
     """Return the same loss for equal options, so that what is compiled for one run serves the next."""
-    return Loss(partial(mean, **options), metrics, is_by_sample)
+    class_weights = None if is_by_sample else options["weight"]
+    return Loss(partial(mean, **options), metrics, is_by_sample, class_weights=class_weights)
 
 
 def check_weights(section: Any, n_outputs: int) -> None:
@@ -269,8 +278,11 @@ def ignoring_labels(loss: Loss, is_shipped: bool) -> Loss:
     return replace(loss, mean=mean, is_by_sample=False, ignores_labels=True)
 
 
-def make_loss(section: Any) -> Loss:
+def make_loss(section: Any, *, fits_targets: bool = True) -> Loss:
     """Return the loss that the settings ``learning.loss`` ask for.
+
+    A user's loss gets single real-valued targets as a column, like its outputs. With `fits_targets`, one that
+    is written for a vector gets that.
 
     Raises
     ------
@@ -283,11 +295,30 @@ def make_loss(section: Any) -> Loss:
         return bind("learning.loss.params", LOSS_MAKERS[section.name], section.params)
     function = bind_rest("learning.loss.params", found, section.params, ("outputs", "targets"))
 
+    @cache
+    def wants_vector(output_shape: tuple[int, ...]) -> bool:
+        fits = partial(_pairs_samples, function, output_shape)
+        return fits_targets and not fits((1,)) and fits(())
+
     def mean(outputs: Array, targets: Array) -> Array:
-        is_column = section.task != "classification" and targets.ndim == 1  # (n, 1) - (n,) would be (n, n)
-        value = function(outputs, targets[:, None] if is_column else targets)
+        if section.task != "classification" and targets.shape[1:] in ((), (1,)):
+            targets = targets.reshape(-1) if wants_vector(outputs.shape[1:]) else targets.reshape(-1, 1)
+        value = function(outputs, targets)
         if not isinstance(value, jax.Array) or value.shape[:1] not in ((), outputs.shape[:1]):
             raise wrong_return(function, value, "a number, or one for each sample, computed with jax.numpy")
         return functions.mean(value)
 
     return Loss(mean, TASKS[section.task])
+
+
+def _pairs_samples(function: Callable[..., Any], *shapes: tuple[int, ...]) -> bool:
+    """Return whether a loss takes outputs and targets of these `shapes` a sample, and pairs each with its own.
+
+    A vector (n,) and a column (n, 1) broadcast to (n, n), which compares every output with every target.
+    """
+    count = 7 + sum(map(sum, shapes))  # no other axis has this length
+    try:
+        traced = jax.make_jaxpr(function)(*(jnp.zeros((count, *shape)) for shape in shapes))
+    except Exception:  # whatever the user's function does
+        return False
+    return not re.search(rf"\[(\d+,)*{count},(\d+,)*{count}[],]", str(traced))

@@ -23,6 +23,7 @@ OPTIMISERS = {
 LOSSES = {
     **dict.fromkeys(("CrossEntropyLoss", "cross_entropy", "NLLLoss", "nll_loss"), "cross_entropy"),
     **dict.fromkeys(("MSELoss", "mse_loss"), "squared_error"),
+    **dict.fromkeys(("BCELoss", "binary_cross_entropy"), "multi_label"),
     **dict.fromkeys(("BCEWithLogitsLoss", "binary_cross_entropy_with_logits"), "multi_label"),
 }
 
@@ -50,8 +51,6 @@ def refuse_torch_loss(where: str, thing: Any) -> None:
         return
     given = getattr(thing, "__name__", type(thing).__name__)
     refusal = f"{where}.name: {given} is a loss for torch, and simdfl computes in JAX"
-    if given in ("BCELoss", "binary_cross_entropy"):
-        raise UserError(f"{refusal}; remove the model's last sigmoid, and use BCEWithLogitsLoss")
     if given not in LOSSES or not str(thing.__module__).startswith("torch.nn."):
         raise UserError(f"{refusal}; write it as a function (outputs, targets) with jax.numpy")
     if not hasattr(thing, "__name__"):

@@ -2,7 +2,8 @@
 
 ``registry`` finds the code and ``binding`` its parameters. ``protocols`` registers the shipped protocols with
 their traits, and ``foreign`` has other libraries' names. ``torch_recipes`` reads torch's optimisers, schedulers
-and losses, and ``step_functions`` a schedule in plain Python.
+and losses, and ``step_functions`` a schedule in plain Python. ``torch_memory`` refuses parameters that share
+their memory.
 
 It may import only the bottom layer of simdfl.
 """

@@ -25,6 +25,7 @@ from simdfl.inputs.open_files import is_file_like, path_of
 from simdfl.inputs.sequences import is_sequence
 from simdfl.plugins.own_code import own_modules
 from simdfl.plugins.spelling import match
+from simdfl.plugins.torch_memory import refuse_shared_memory
 
 NAMELESS = "object"
 """Stands before the type of an object that no module names."""
@@ -144,6 +145,8 @@ def _pickled(target: Any) -> bytes:
         if torch := sys.modules.get("torch"):
             is_recipe = isinstance(target, (torch.optim.Optimizer, torch.optim.lr_scheduler.LRScheduler))
             pickler = _by_tensor_values(cloudpickle.Pickler, torch, is_recipe)(file)
+            if isinstance(target, torch.nn.Module):
+                refuse_shared_memory(target)
         pickler.dump(target)
         return file.getvalue()
     except UserError:

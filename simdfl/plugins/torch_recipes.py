@@ -28,6 +28,7 @@ LOSSES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "CrossEntropyLoss": ("cross_entropy", ("weight", "label_smoothing")),
     "NLLLoss": ("cross_entropy", ("weight",)),
     "BCEWithLogitsLoss": ("multi_label", ("pos_weight",)),
+    "BCELoss": ("multi_label", ()),
     "MSELoss": ("squared_error", ()),
     "L1Loss": ("absolute_error", ()),
     "HuberLoss": ("huber", ("delta",)),
@@ -38,6 +39,7 @@ LOSS_FUNCTIONS = {
     "cross_entropy": "CrossEntropyLoss",
     "nll_loss": "NLLLoss",
     "binary_cross_entropy_with_logits": "BCEWithLogitsLoss",
+    "binary_cross_entropy": "BCELoss",
     "mse_loss": "MSELoss",
     "l1_loss": "L1Loss",
     "huber_loss": "HuberLoss",
@@ -179,9 +181,11 @@ def _shared_options(where: str, optimiser: Any) -> Settings:
         {key: as_lists(value) for key, value in group.items() if key not in BOOKKEEPING} | decays
         for group in optimiser.param_groups
     )
+    # A warm-up sets every present rate to 0, so the groups must also agree in the rate that it leads to.
+    differ_in_rate = len({float(group.get("initial_lr", group["lr"])) for group in optimiser.param_groups}) > 1
     for other in others:
         for option in sorted(first.keys() | other.keys()):
-            if first.get(option) != other.get(option):
+            if first.get(option) != other.get(option) or (option == "lr" and differ_in_rate):
                 raise UserError(
                     f"{where}: the parameter groups differ in {option}, and only their weight_decay may; use "
                     "one value, or a function that returns an optax transformation with masks"
@@ -261,7 +265,7 @@ def loss_settings(where: str, kind: str, options: Mapping[str, Any]) -> Settings
     """Return ``name`` and ``params`` of the loss that equals torch's of this `kind`.
 
     >>> loss_settings("loss", "NLLLoss", {"weight": [1.0, 9.0], "reduction": "mean"})
-    {'name': 'cross_entropy', 'params': {'weight': [1.0, 9.0]}}
+    {'name': 'cross_entropy', 'params': {'log_probabilities': True, 'weight': [1.0, 9.0]}}
 
     Raises
     ------
@@ -269,7 +273,7 @@ def loss_settings(where: str, kind: str, options: Mapping[str, Any]) -> Settings
         If an option that ours lacks is not at its default.
     """
     name, honoured = LOSSES[kind]
-    params = {}
+    params: Settings = {"log_probabilities": True} if kind == "NLLLoss" else {}
     for option, given in options.items():
         value = as_lists(given)
         if value == LOSS_DEFAULTS.get(option):

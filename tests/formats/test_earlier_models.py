@@ -10,13 +10,29 @@ import optax
 import pytest
 
 import simdfl
-from simdfl.formats.earlier_models import model_maker, optimiser_arguments
-from simdfl.formats.revisions import AS_IN_SCRIPTS, AS_IN_TORCH, AS_LIBRARIES_DO, EXACT_ROLLBACKS, FIRST, PROGRESS
+from simdfl.errors import UserError
+from simdfl.formats.earlier_models import model_maker
+from simdfl.formats.earlier_optimisers import optimiser_arguments
+from simdfl.formats.revisions import (
+    AS_IN_SCRIPTS,
+    AS_IN_TORCH,
+    AS_LIBRARIES_DO,
+    EXACT_ROLLBACKS,
+    FIRST,
+    PROGRESS,
+    RIGHT_RESULTS,
+    SPARE_STEPS,
+)
+from simdfl.formats.rules import Rules
+from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.local_steps import make_local_steps
 from simdfl.learning.models import make_model
 from simdfl.learning.modules.making import Use
 from simdfl.learning.optimisation.optimisers import make_optimiser
+from simdfl.learning.task import load_task
 from simdfl.notices import collecting
+from simdfl.rng import Rng
+from simdfl.scenario.from_python import load_given
 from simdfl.scenario.sections.learning import LocalStepsConfig
 from simdfl.simulation.setups.verified import manifest
 from tests.learning.modules import test_learning_modules as modules
@@ -26,6 +42,7 @@ from tests.support.tiny_bases import write_base
 pytestmark = pytest.mark.extended
 
 AROUND_LIBRARIES = FIRST, AS_LIBRARIES_DO
+AROUND_RIGHT_RESULTS = SPARE_STEPS, RIGHT_RESULTS
 AROUND_TORCH = EXACT_ROLLBACKS, AS_IN_TORCH
 
 
@@ -97,11 +114,13 @@ def test_runs_with_a_users_optimisers_are_audited_as_they_were_made(tmp_path, mo
     settings = {"peers": 7, "protocol.steps": 3, "beacon.group": "ideal", "learning": learning}
     settings["protocol.verification"] = "sampled"  # the terms of today's other mechanisms depend on the revision
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
-    build = import_module("simdfl.simulation.build")
-    for revision, sees_tree in ((FIRST, False), (AS_LIBRARIES_DO, True)):
+    build = import_module("simdfl.simulation.assembly.training")
+    for revision in AROUND_LIBRARIES:
         monkeypatch.setattr(manifest, "REVISION", revision)
-        monkeypatch.setattr(build, "make_optimiser", partial(make_optimiser, sees_tree=sees_tree))
-        monkeypatch.setattr(build, "make_local_steps", partial(make_local_steps, sees_tree=sees_tree))
+        monkeypatch.setattr(build, "make_optimiser", partial(make_optimiser, **Rules(revision).of_optimisers))
+        monkeypatch.setattr(
+            build, "make_local_steps", partial(make_local_steps, **Rules(revision).of_local_steps)
+        )
         run = simdfl.simulate(settings | {"learning.bind_code": True}, baselines=False)
         losses.add(run.figures["loss"])
         folder = run.save(tmp_path / revision)
@@ -142,3 +161,74 @@ def test_the_error_of_torchs_statistics_grew_with_the_images(by_pixel, nn):
 
     assert error_of_statistics(by_pixel, model_maker(PROGRESS)) > 1e-3
     assert error_of_statistics(by_pixel, model_maker(AS_IN_SCRIPTS)) < 1e-4
+
+
+def test_is_train_was_no_mode_flag():
+    before, after = made(AROUND_RIGHT_RESULTS, modules.Switched)
+    assert (bool(before.adapter.notices), bool(after.adapter.notices)) == (True, False)
+
+
+def test_a_frozen_batch_norm_trained_in_a_module_in_evaluation_mode(nn):
+    module = nn.Sequential(nn.BatchNorm1d(6).requires_grad_(False), nn.Linear(6, 3)).eval()
+    assert [model.has_statistics for model in made(AROUND_RIGHT_RESULTS, module, way="torch")] == [True, False]
+
+
+def test_torchs_parameters_decayed_without_a_gradient_and_could_share_their_memory(nn):
+    def with_spare(is_shared):
+        module = nn.Linear(6, 3)
+        module.spare = nn.Parameter(module.bias.data if is_shared else module.bias.data.clone())
+        return module
+
+    models = made(AROUND_RIGHT_RESULTS, with_spare(False), way="torch")
+    assert [model.unused_pieces() for model in models] == [(), (2,)]
+    assert made([SPARE_STEPS], with_spare, {"is_shared": True}, way="torch")[0].n_parameters == 24
+    with pytest.raises(UserError, match="share their memory"):
+        made([RIGHT_RESULTS], with_spare, {"is_shared": True}, way="torch")
+
+
+def first_losses(learning):
+    x = np.float32([[0], [1]])
+    learning["dataset"] = (x, x[:, 0], x, x[:, 0])
+    section = load_given({"learning": learning}, {}, None, ()).scenario.learning
+    with collecting():
+        tasks = [load_task(section, 2, Rng(0), **Rules(one).of_task) for one in AROUND_RIGHT_RESULTS]
+    return [GradientEngine(model, data, 2).evaluate(np.float32([1, 0])).loss for data, _, model in tasks]
+
+
+def test_an_own_loss_got_a_column_of_targets():
+    loss = {"name": lambda outputs, targets: (outputs[:, 0] - targets) ** 2, "task": "regression"}
+    assert first_losses({"model": "logistic", "loss": loss}) == [0.5, 0]
+
+
+def test_probabilities_were_taken_for_logits(nn):
+    learning = {"model": nn.Sequential(nn.Linear(1, 1), nn.Sigmoid()), "loss": "multi_label", "passes": "torch"}
+    logits = np.array([[0.5, 1 / (1 + np.exp(-1))], [0, 1]])
+    assert first_losses(learning) == pytest.approx(np.log1p(np.exp(logits * [1, -1])).mean(axis=1))
+
+
+def test_an_optimiser_that_failed_on_the_tree_got_a_vector():
+    def flat(learning_rate):
+        return optax.stateless(lambda gradient, _: -gradient)
+
+    model, ones = make_model("logistic", {}, (4,), 2), np.ones(10, np.float32)
+    optimiser = make_optimiser(flat, {}, model=model, **Rules(SPARE_STEPS).of_optimisers)
+    assert not optimiser.update(ones, optimiser.init(ones), ones)[0].any()
+
+
+@pytest.mark.slow
+def test_a_run_with_the_former_adam_and_a_peers_only_batch_passes_its_audit(tmp_path, monkeypatch):
+    rounds = {"epochs": 1, "drop_last": True, "optimiser": "adam"}
+    shares = [[0], *(list(range(at, at + 70)) for at in range(1, 7))]
+    settings = {"peers": 7, "protocol.steps": 2, "beacon.group": "ideal"}
+    settings["learning"] = {"model": "logistic", "local_steps": rounds, "partition": shares}
+    monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)
+    losses = set()
+    for revision in AROUND_RIGHT_RESULTS:
+        monkeypatch.setattr(manifest, "REVISION", revision)
+        former = partial(make_local_steps, **Rules(revision).of_local_steps)
+        monkeypatch.setattr("simdfl.simulation.assembly.training.make_local_steps", former)
+        run = simdfl.simulate(settings, baselines=False)
+        losses.add(run.figures["loss"])
+        audit = simdfl.audit(run.save(tmp_path / revision), level=2, head=run.head)
+        assert audit.verdict == "clean", audit
+    assert len(losses) == 2

@@ -222,3 +222,53 @@ def test_first_weights_of_another_model_are_refused(content, named, tmp_path):
 def test_every_piece_of_a_model_has_a_name_of_its_own(name, shape):
     model = MODELS[name](shape, 3)
     assert len(set(model.piece_names)) == len(model.shapes)
+
+
+@pytest.mark.parametrize("y", [REAL[:, 0], REAL[:, :1]], ids=["vector", "column"])
+@pytest.mark.parametrize(
+    "loss",
+    [
+        lambda outputs, targets: jnp.mean((outputs[:, 0] - targets) ** 2),
+        lambda outputs, targets: (outputs.squeeze(-1) - targets) ** 2,
+        lambda outputs, targets: jnp.mean((outputs - targets) ** 2),
+        lambda outputs, targets: (outputs[:, 0] - targets[:, 0]) ** 2,
+    ],
+)
+def test_an_own_loss_gets_single_targets_in_the_shape_that_it_is_written_for(loss, y):
+    engine, params = task(y, loss={"name": loss, "task": "regression"})
+    expected = metrics.mean_squared_error(y[60:], outputs(params, X[60:]))
+    assert engine.evaluate(params).loss == pytest.approx(expected, rel=1e-5)
+
+
+def served(y, changes, **learning):
+    base = {"protocol": {"name": "parameter_server", "steps": 25}, "peers.count": 2, "learning.model": "logistic"}
+    return simdfl.simulate(base, settings(y, **learning) | changes, baselines=False)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("protocol", ["parameter_server", "all_reduce"])
+def test_float16_is_scaled_to_hold_the_gradients_of_large_targets(protocol):
+    changes, y = {"protocol.name": protocol, "learning.compression": "float16"}, 2e5 + 5e4 * X[:, 0]
+    scaled, small = (served(one, changes, loss="squared_error", optimiser="sgd") for one in (y, y / 1e5))
+    assert scaled.figures["accuracy"] == pytest.approx(small.figures["accuracy"], abs=0.005)
+    assert scaled.figures["accuracy"] > 0.98
+    assert [bool(run.settings.get("learning.compression.params.scale")) for run in (scaled, small)] == [
+        True,
+        False,
+    ]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("rate", "has_learned"), [(0.1, True), (0.001, False)])
+def test_a_nearly_constant_target_does_not_hide_what_was_learned(rate, has_learned):
+    y = np.column_stack([3 + X[:, 0], 1e-4 * X[:, 1]])
+    run = served(y, {}, loss="squared_error", optimiser={"name": "sgd", "learning_rate": rate})
+    assert run.figures["accuracy"] < 0
+    assert ("nothing_learned" in [notice.code for notice in run.notices]) != has_learned
+
+
+@pytest.mark.extended
+def test_the_metrics_of_a_classifier_are_its_accuracy():
+    run = served((X[:, 0] > 0).astype(int), {})
+    assert run.figures["metrics"] == {"accuracy": run.figures["accuracy"]}
+    assert "Test metrics" not in repr(run)

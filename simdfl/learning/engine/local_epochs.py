@@ -83,6 +83,9 @@ def make_passes(
 ) -> tuple[Array, Array]:
     """Return the mean loss of a slot's batches and its update (d,) from the weights `begun` (d,)."""
     assert slot.sizes is not None
+    if not len(slot.sizes):  # its only batch is dropped
+        slot.moments = slot.begun
+        return jnp.zeros(()), jnp.zeros_like(begun)
     if slot.x is not None:  # a length that is a power of two keeps the compilations few
         data = jax.device_put(_padded(slot.x, 1 << len(slot.x).bit_length()), begun.device)
     batches = _Batches(model, min(batch_size, widest), slot)

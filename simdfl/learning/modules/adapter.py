@@ -19,8 +19,10 @@ from simdfl.plugins.own_code import explain
 BATCH = 2
 """Samples on which a module is traced."""
 MODE_FLAGS = {
-    **dict.fromkeys(("train", "training", "is_training"), True),
-    **dict.fromkeys(("deterministic", "use_running_average", "inference"), False),
+    **dict.fromkeys(("train", "is_train", "train_mode"), True),
+    **dict.fromkeys(("training", "is_training", "in_training", "training_mode"), True),
+    **dict.fromkeys(("deterministic", "is_deterministic", "use_running_average"), False),
+    **dict.fromkeys(("inference", "is_inference", "inference_mode", "is_eval", "eval_mode"), False),
 }
 """Arguments by which modules are usually told their mode, with the value that means training."""
 
@@ -41,6 +43,12 @@ class Adapting:
         Whether an exported convolution becomes a banded product only where that is faster.
     calibrates_exactly : bool
         Whether torch sums BatchNorm's statistics in a layout whose error does not grow with the images.
+    mode_flags : tuple of str
+        Those of :data:`MODE_FLAGS` that are set.
+    keeps_frozen_statistics : bool
+        Whether a frozen BatchNorm stays in evaluation mode, if its torch module comes in that mode as a whole.
+    follows_torch_parameters : bool
+        Whether torch's parameters that share memory are refused, and those without a gradient do not decay.
     """
 
     sets_mode_fields: bool = True
@@ -48,6 +56,29 @@ class Adapting:
     follows_torch_state: bool = True
     narrows_bands: bool = True
     calibrates_exactly: bool = True
+    mode_flags: tuple[str, ...] = tuple(MODE_FLAGS)
+    keeps_frozen_statistics: bool = True
+    follows_torch_parameters: bool = True
+
+    def flags(self, is_training: bool) -> dict[str, bool]:
+        """Return the value of each mode flag in a mode."""
+        return {name: MODE_FLAGS[name] == is_training for name in self.mode_flags}
+
+    def arguments_for(self, function: Callable[..., Any], is_training: bool, **offered: Any) -> dict[str, Any]:
+        """Return those mode flags, and those of the `offered` arguments, that a function names.
+
+        >>> Adapting().arguments_for(lambda x, deterministic, key: x, True, key=7, state=None)
+        {'deterministic': False, 'key': 7}
+        """
+        named = inspect.signature(function).parameters
+        return {name: value for name, value in (self.flags(is_training) | offered).items() if name in named}
+
+    def mode_fields(self, module: Any, is_training: bool) -> dict[str, bool]:
+        """Return the values in a mode of those attributes of a module that are mode flags."""
+        held = vars(module)
+        return {
+            name: value for name, value in self.flags(is_training).items() if isinstance(held.get(name), bool)
+        }
 
 
 class Refusal(UserError):
@@ -146,6 +177,11 @@ class Adapter(ABC):
     def merge(self, params: Any, buffers: Any) -> Any:
         """Return the arrays in the framework's own form, ready for inference."""
 
+    @property
+    def unused_places(self) -> tuple[int, ...]:
+        """Return the places among the trained arrays of those that the framework's optimisers would skip."""
+        return ()
+
     def check_samples(self, x: np.ndarray) -> None:
         """Raise a :class:`UserError` if the module cannot read the values of the samples x."""
         return
@@ -157,20 +193,3 @@ class Adapter(ABC):
     def stored(self, params: Any, buffers: Any) -> Any:
         """Return the pytree whose arrays an export holds, under the names of their paths."""
         return self.merge(params, buffers)
-
-
-def arguments_for(function: Callable[..., Any], is_training: bool, **offered: Any) -> dict[str, Any]:
-    """Return those mode flags, and those of the `offered` arguments, that a function names.
-
-    >>> arguments_for(lambda x, deterministic, key: x, True, key=7, state=None)
-    {'deterministic': False, 'key': 7}
-    """
-    flags = {name: value == is_training for name, value in MODE_FLAGS.items()}
-    named = inspect.signature(function).parameters
-    return {name: value for name, value in (flags | offered).items() if name in named}
-
-
-def mode_fields(module: Any, is_training: bool) -> dict[str, bool]:
-    """Return the values in a mode of those attributes of a module that are mode flags."""
-    held = vars(module)
-    return {name: value == is_training for name, value in MODE_FLAGS.items() if isinstance(held.get(name), bool)}

@@ -22,6 +22,7 @@ from simdfl.learning.modules.flops import count_flops
 from simdfl.learning.modules.model import ModuleModel
 from simdfl.learning.modules.outputs import Arrangement, arrangement_for
 from simdfl.learning.portable.functions import fixed_formulas
+from simdfl.notices import Notice
 from simdfl.plugins.registry import bind, parameters_of
 from simdfl.rng import Rng
 
@@ -149,6 +150,8 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
         call = jax.make_jaxpr(partial(adapter.call, adapter.params, adapter.buffers, key=None), return_shape=True)
         with fixed_formulas():  # they count a convolution's own operations, not those of a faster form
             jaxpr, outputs = _tried(where, shape, first, lambda: call(shape.example()))
+        if adapter.library is None and "random_bits" in str(jaxpr):
+            adapter.notices = (_drawing_in_evaluation(where),)
         return shape, adapter, count_flops(jaxpr) / BATCH, outputs
 
     first = make(0)
@@ -175,6 +178,15 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
     if is_built and framework_of(factory) != LINEN:
         return model
     return replace(model, make_buffers=lambda: adapt(make(0), 0, shape).buffers)
+
+
+def _drawing_in_evaluation(where: str) -> Notice:
+    return Notice(
+        f"{where}: the module draws random numbers in evaluation too, as dropout does, so the reported metrics "
+        "are those of one fixed draw; unless that is meant, switch it by an argument train or deterministic.",
+        "random_in_evaluation",
+        where,
+    )
 
 
 def _with_floats_or_integers[T](use: Callable[[Shape], T], shape: Shape) -> T:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
@@ -59,6 +59,8 @@ class ModuleModel(Model):
     builds_portably: bool = field(default=False, kw_only=True)
     arrangement: Arrangement = field(default=Arrangement(), kw_only=True)
     positions: int = field(default=1, kw_only=True)
+
+    may_mix_in_inference = True
 
     def __post_init__(self) -> None:
         require_float32(self, ", and give its layers a dtype")
@@ -151,6 +153,10 @@ class ModuleModel(Model):
         if self.make_buffers is None or not jax.tree.leaves(self.buffers):
             return super().as_portable()
         return replace(self, is_portable=True, buffers=_portably(self.make_buffers))
+
+    def unused_pieces(self) -> Collection[int]:
+        """Return the places of the trained arrays to which torch gives no gradient in a trial pass."""
+        return self.adapter.unused_places
 
     def parameter_tree(self, pieces: Sequence[Any]) -> Any:
         """Return the pieces as the framework's tree: NNX's state, linen's ``params``, a module or a dict."""

@@ -35,7 +35,7 @@ def sgd(
 ) -> optax.GradientTransformation:
     """Return stochastic gradient descent: plain, ``y = y + (-rate) g``, or with the parameters of PyTorch's."""
     if not is_plain_sgd(momentum, nesterov, weight_decay):
-        return _with_l2(_heavy_ball(learning_rate, momentum, nesterov), weight_decay)
+        return with_l2(_heavy_ball(learning_rate, momentum, nesterov), weight_decay)
 
     def update(gradient: Array, state: None, params: Array | None = None) -> tuple[Array, None]:
         return times(-learning_rate, gradient), None
@@ -51,7 +51,7 @@ def momentum(
 
     Nesterov's steps along ``beta m + g`` in place of m.
     """
-    return _with_l2(_heavy_ball(learning_rate, fraction("beta", beta), nesterov), fraction("decay", decay))
+    return with_l2(_heavy_ball(learning_rate, fraction("beta", beta), nesterov), fraction("decay", decay))
 
 
 def _heavy_ball(learning_rate: float, beta: float, nesterov: bool) -> optax.GradientTransformation:
@@ -62,7 +62,9 @@ def _heavy_ball(learning_rate: float, beta: float, nesterov: bool) -> optax.Grad
     return optax.GradientTransformation(jnp.zeros_like, update)
 
 
-def _with_l2(rule: optax.GradientTransformation, decay: float) -> optax.GradientTransformation:
+def with_l2(rule: optax.GradientTransformation, decay: float) -> optax.GradientTransformation:
+    """Return `rule` along ``g + decay y``."""
+
     def update(gradient: Array, state: Any, params: Array) -> Any:
         return rule.update(gradient + times(decay, params), state, params)
 
@@ -82,12 +84,15 @@ def clipping(rule: optax.GradientTransformation, norm: float) -> optax.GradientT
 
 
 class Moments(NamedTuple):
-    """Adam's first and second moments, each (d,), and the powers of b1 and b2 for their bias correction."""
+    """Adam's first and second moments, each (d,), and the total weight of the gradients in each.
+
+    That weight is ``1 - b^t``. As a difference of float32 numbers near 1, it would have lost three digits.
+    """
 
     mean: Array
     square: Array
-    mean_left: Array
-    square_left: Array
+    mean_weight: Array
+    square_weight: Array
 
 
 @cache
@@ -96,8 +101,8 @@ def adamw(
 ) -> optax.GradientTransformation:
     """Return Adam with decoupled weight decay.
 
-    ``m = b1 m + (1 - b1) g; v = b2 v + (1 - b2) (g g); p = p b1; q = q b2``, then
-    ``y = y + (-rate) (m (1 / (1 - p)) / (sqrt(v (1 / (1 - q))) + eps) + decay y)``.
+    ``m = b1 m + (1 - b1) g; v = b2 v + (1 - b2) (g g); p = p b1 + (1 - b1); q = q b2 + (1 - b2)``, then
+    ``y = y + (-rate) (m (1 / p) / (sqrt(v (1 / q)) + eps) + decay y)``.
 
     References
     ----------
@@ -107,16 +112,17 @@ def adamw(
     fraction("b2", b2)
 
     def init(params: Array) -> Moments:
-        one = jnp.ones((), jnp.float32)
-        return Moments(jnp.zeros_like(params), jnp.zeros_like(params), one, one)
+        zero = jnp.zeros((), jnp.float32)
+        return Moments(jnp.zeros_like(params), jnp.zeros_like(params), zero, zero)
 
     def update(gradient: Array, state: Moments, params: Array) -> tuple[Array, Moments]:
         mean = times(b1, state.mean) + times(1.0 - b1, gradient)
         square = times(b2, state.square) + times(1.0 - b2, times(gradient, gradient))
-        state = Moments(mean, square, times(state.mean_left, b1), times(state.square_left, b2))
+        weights = times(state.mean_weight, b1) + (1.0 - b1), times(state.square_weight, b2) + (1.0 - b2)
+        state = Moments(mean, square, *weights)
         # A division by one number for all entries would be compiled into this product anyway.
-        mean = times(mean, 1.0 / (1.0 - state.mean_left))
-        square = times(square, 1.0 / (1.0 - state.square_left))
+        mean = times(mean, 1.0 / state.mean_weight)
+        square = times(square, 1.0 / state.square_weight)
         direction = mean / (jnp.sqrt(square) + eps)
         return times(-learning_rate, direction + times(weight_decay, params)), state
 
@@ -128,7 +134,7 @@ def adam(
     learning_rate: float, *, b1: float = 0.9, b2: float = 0.999, eps: float = 1e-8, weight_decay: float = 0.0
 ) -> optax.GradientTransformation:
     """Return Adam: ``adamw`` without its decay, along ``g + weight_decay y`` as in PyTorch."""
-    return _with_l2(adamw(learning_rate, b1=b1, b2=b2, eps=eps), fraction("weight_decay", weight_decay))
+    return with_l2(adamw(learning_rate, b1=b1, b2=b2, eps=eps), fraction("weight_decay", weight_decay))
 
 
 SHARED_SQUARE = 0.1

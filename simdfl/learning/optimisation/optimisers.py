@@ -242,7 +242,7 @@ def make_optimiser(
     *,
     model: Model | None = None,
     decay_groups: Sequence[Any] = (),
-    sees_tree: bool = True,
+    forms: Sequence[str] = ("tree",),
 ) -> Optimiser:
     """Return an optimiser.
 
@@ -263,8 +263,9 @@ def make_optimiser(
         An optimiser of one's own sees the parameters as this model's tree; else as one flat vector.
     decay_groups : sequence
         The settings of that name, which need the model.
-    sees_tree : bool
-        If False, an optimiser of one's own gets one flat vector even with a model.
+    forms : sequence of str
+        How an optimiser of one's own may see them: as the ``tree``, or ``flat``. One whose function has
+        ``takes_vector = True`` always gets the flat vector. With no form, it gets that untried.
 
     Raises
     ------
@@ -275,33 +276,50 @@ def make_optimiser(
     rates: list[Any] = [make_schedule(rate, f"{where}.schedule")]
     if not isinstance(rate, Mapping) or rate.get("name") == "constant":
         rates.append(rates[0](0))
-    rule = make_transformation(name, factory, params, rates, model, where, sees_tree)
-    return with_decay_groups(Optimiser(str(name), rule, is_portable, is_interpreted), decay_groups, model, where)
+    rule = make_transformation(name, factory, params, rates, model, where, forms)
+    optimiser = Optimiser(str(name), rule, is_portable, is_interpreted)
+    return with_decay_by_tensor(optimiser, params, decay_groups, model, where)
 
 
-def with_decay_groups(optimiser: Optimiser, groups: Sequence[Any], model: Model | None, where: str) -> Optimiser:
-    """Return a shipped optimiser whose weight decay differs by tensor, as its ``decay_groups`` say."""
-    if not groups or model is None or is_own(optimiser.name):
+def with_decay_by_tensor(
+    optimiser: Optimiser, params: Mapping[str, Any], groups: Sequence[Any], model: Model | None, where: str
+) -> Optimiser:
+    """Return a shipped optimiser whose weight decay follows its ``decay_groups``, and spares unused tensors."""
+    if model is None or is_own(optimiser.name):
+        return optimiser
+    unused = model.unused_pieces() if params.get("weight_decay") or params.get("decay") else ()
+    if not groups and not unused:
         return optimiser
     factors = {tensor: group.factor for group in groups for tensor in group.tensors}
     names = [name.replace("_orig_mod.", "") for name in model.piece_names]  # as torch.compile calls them
     if unknown := factors.keys() - {*names, *map(str, model.shapes)}:
         raise unknown_name(f"{where}.decay_groups", min(unknown), names)
     runs = tuple(
-        (math.prod(shape), factors.get(name, factors.get(str(shape), 1.0)))
-        for name, shape in zip(names, model.shapes, strict=True)
+        (math.prod(shape), factors.get(name, factors.get(str(shape), 1.0)), place in unused)
+        for place, (name, shape) in enumerate(zip(names, model.shapes, strict=True))
     )
     return replace(optimiser, rule=_on_scaled_weights(optimiser.rule, runs), takes_pieces=False)
 
 
 @lru_cache(maxsize=64)
 def _on_scaled_weights(
-    rule: optax.GradientTransformation, runs: tuple[tuple[int, float], ...]
+    rule: optax.GradientTransformation, runs: tuple[tuple[int, float, bool], ...]
 ) -> optax.GradientTransformation:
-    """Return a rule that sees the weights times factors; a shipped one reads them only for their decay."""
+    """Return a rule that sees the weights times factors; a shipped one reads them only for their decay.
+
+    Each tensor has its size, its factor, and whether it may be unused. Torch skips a tensor without a gradient,
+    so such a one has the factor 0 in a step in which its gradient is all zeros.
+    """
+    ends = np.cumsum([size for size, _, _ in runs])
 
     def update(gradient: jax.Array, state: OptState, params: jax.Array) -> Any:
-        factors = jnp.concatenate([jnp.full(size, factor, jnp.float32) for size, factor in runs])
+        pieces = []
+        for end, (size, factor, may_be_unused) in zip(ends, runs, strict=True):
+            piece = jnp.full(size, factor, jnp.float32)
+            if may_be_unused:
+                piece = jnp.where(jnp.max(jnp.abs(gradient[end - size : end]), initial=0) > 0, piece, 0)
+            pieces.append(piece)
+        factors = jnp.concatenate(pieces)
         return rule.update(gradient, state, factors * params)
 
     return optax.GradientTransformation(rule.init, update)
@@ -320,7 +338,7 @@ def make_transformation(
     rates: Sequence[Any],
     model: Model | None,
     where: str,
-    sees_tree: bool,
+    forms: Sequence[str],
 ) -> optax.GradientTransformation:
     """Return an outer or local optimiser's rule for flat vectors; see :func:`~.own_optimisers.fitted`."""
 
@@ -334,7 +352,10 @@ def make_transformation(
             ) from error
         return check_made(where, name, rule, optax.GradientTransformation, "an optax transformation")
 
-    return fitted(make, rates, model, f"{where}.name: {name}") if is_own(name) and sees_tree else make(rates[0])
+    if not is_own(name) or not forms:
+        return make(rates[0])
+    forms = ("flat",) if getattr(factory, "takes_vector", False) else forms
+    return fitted(make, rates, model, f"{where}.name: {name}", forms)
 
 
 def check_steps(optimiser: Optimiser, n_parameters: int, where: str) -> None:

@@ -26,7 +26,7 @@ from simdfl.learning.pretrained.checkpoints import HEAD, read_weights
 from simdfl.learning.pretrained.decoder import Decoder
 from simdfl.learning.pretrained.hub import CONFIG, TOKENIZER, Repository, hashes_of, read_json
 from simdfl.learning.pretrained.tokens import Subwords
-from simdfl.notices import notify
+from simdfl.notices import INERT_KEY, notify
 
 
 @dataclass(frozen=True)
@@ -205,7 +205,7 @@ def pretrained(
     if revision is not None and repository.is_folder:
         notify(
             "learning.model.params.revision has no effect: the base is a folder.",
-            "unused_parameter",
+            INERT_KEY,
             "learning.model.params.revision",
         )
     config = repository.need(CONFIG)

@@ -16,7 +16,7 @@ from simdfl.data.loaders.texts import WHERE, Text, windows_by_site
 from simdfl.data.sites import Files
 from simdfl.errors import UserError
 from simdfl.learning.pretrained.hub import TOKENIZER, Repository, hashes_of, library, read_json
-from simdfl.notices import notify
+from simdfl.notices import INERT_KEY, notify
 
 SAMPLE = Path(__file__).with_name("sample.txt")
 """Prose about this simulator, from an early version of its manual. Manifests bind it: never change it."""
@@ -104,19 +104,17 @@ def load_tokens(
     """
     repository = Repository(tokenizer, revision)
     if revision is not None and repository.is_folder:
-        notify(
-            f"{WHERE}.revision has no effect: the tokenizer is a folder.", "unused_parameter", f"{WHERE}.revision"
-        )
+        notify(f"{WHERE}.revision has no effect: the tokenizer is a folder.", INERT_KEY, f"{WHERE}.revision")
     vocabulary = Subwords(repository.need(TOKENIZER))
     if file is None and fields is not None:
-        notify(f"{WHERE}.fields has no effect without a file.", "unused_parameter", f"{WHERE}.fields")
+        notify(f"{WHERE}.fields has no effect without a file.", INERT_KEY, f"{WHERE}.fields")
     texts = {"the sample text": SAMPLE.read_bytes()} if file is None else read_texts(file, fields, folder)
     parts = {name: np.array(vocabulary.encode(decode(raw, name)), np.int32) for name, raw in texts.items()}
     first = vocabulary.first_tokens() if bos else ()
     if bos and not first:
         notify(
             f"{WHERE}.bos has no effect: this tokenizer puts no token before a text.",
-            "unused_parameter",
+            INERT_KEY,
             f"{WHERE}.bos",
         )
     if 0 < context <= len(first):

@@ -78,7 +78,7 @@ def metrics_sheet(tables: RunTables) -> Sheet | None:
     """Return the final metrics of regression and multi-label tasks."""
     metrics = {run: tables.figures(run).get("metrics", {}) for run in tables.runs}
     names = list(dict.fromkeys(name for found in metrics.values() for name in found))
-    if not names:
+    if set(names) <= {"accuracy"}:
         return None
     rows = [(run, *[_number(found.get(name), ".4g") for name in names]) for run, found in metrics.items()]
     note = f"The targets are no class labels: the column accuracy holds {names[0]}."

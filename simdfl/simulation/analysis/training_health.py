@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator
 
 from simdfl.learning.engine.gradients import Evaluation
-from simdfl.learning.modules.ways import export_notices
+from simdfl.learning.modules.ways import need_of_jax, require_final_export
 from simdfl.notices import EXPLODED_UNDER_ATTACK, Notice
 from simdfl.simulation.analysis.progress import skipped_steps
 from simdfl.simulation.recording.observer import FinalModel
@@ -37,7 +37,8 @@ def health_notices(world: World, final: FinalModel) -> Iterator[Notice]:
         return
     first, is_attacked = training.evaluate(training.genesis), len(observer.honest) < world.scenario.peers.count
     model = training.engine.model
-    yield from export_notices(model, final.params, training.engine.dataset)
+    need = need_of_jax(world.scenario.learning, model.is_portable)
+    require_final_export(model, final.params, training.engine.dataset, need)
     guessing = math.log(model.n_classes) if world.scenario.learning.loss.name == "cross_entropy" else first.loss
     if final.loss > EXPLOSION * max(abs(first.loss), guessing):
         yield (
@@ -60,9 +61,19 @@ def health_notices(world: World, final: FinalModel) -> Iterator[Notice]:
 
 def _has_learned(world: World, first: Evaluation, final: FinalModel, guessing: float) -> bool:
     """Return whether the loss has fallen, or the accuracy has risen by more than chance explains."""
-    is_settled, loss = len(world.observer.steps) >= SETTLED_STEPS, world.training.engine.model.objective
-    if is_settled and not loss.has_classes and "r2" in first.metrics and final.accuracy <= 0:
-        return False  # R², which is 0 for guessing the mean
+    is_settled = len(world.observer.steps) >= SETTLED_STEPS
+    if is_settled and "r2" in first.metrics and final.accuracy <= 0 and not _beats_mean(world, final):
+        return False
     bar = min(first.loss, guessing) if is_settled else first.loss
     two_errors = len(world.training.engine.dataset.y_test) ** -0.5  # a share's standard error is half at most
     return bool(final.loss < bar - LEAST_GAIN * abs(bar) or final.accuracy > first.accuracy + two_errors)
+
+
+def _beats_mean(world: World, final: FinalModel) -> bool:
+    """Return whether a regression errs less than guessing the mean does, over all its outputs together.
+
+    R² is a mean over the outputs, which a few nearly constant ones can pull far below 0.
+    """
+    engine = world.training.engine
+    targets = engine.dataset.in_own_unit(engine.dataset.y_test)
+    return bool(engine.evaluate(final.params).metrics["rmse"] ** 2 < targets.var(axis=0, dtype=float).mean())

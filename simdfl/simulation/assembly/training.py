@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import math
 from functools import partial
+
+import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.learning.engine import backend, determinism_check
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS, GradientEngine
 from simdfl.learning.engine.hidden_state import witnessed, witnesses_of
 from simdfl.learning.engine.local_steps import LocalSteps, make_local_steps
-from simdfl.learning.engine.probabilities import probability_notices
 from simdfl.learning.engine.states import own_rows, shared_states
-from simdfl.learning.losses import make_loss
 from simdfl.learning.model import Model
 from simdfl.learning.modules.ways import require_right_export
-from simdfl.learning.optimisation.compression import make_packing
+from simdfl.learning.optimisation.compression import LARGEST_HALF, make_packing
 from simdfl.learning.optimisation.optimisers import check_steps, make_optimiser
 from simdfl.learning.partitioning.private_shards import Shards
 from simdfl.learning.portable.known_results import require_known_results
@@ -32,10 +33,8 @@ from simdfl.scenario.applicability import replay_steps, replays_moments
 from simdfl.scenario.manifest_settings import learning_rate
 from simdfl.simulation.assembly.recipe import early_ends, with_loaders_drop_last
 
-FIXED_SIZE_NOTICE = (
-    "learning.compression: an update of the nominal model is charged as few bytes as one of the real model; "
-    "let size_bytes grow with its argument, which is the nominal number of parameters."
-)
+HEADROOM = 64
+"""The factor by which an update may exceed the first one, and still fit into half precision."""
 PROFILE_NOTICE = (
     "cost profile: sizes and durations are those of {nominal:,} parameters; learned figures are those of a small "
     "stand-in model of {real:,}."
@@ -48,9 +47,26 @@ def with_recipe_of_data(
     """Return scenario and training with what the data add; `placed` has the data's users at their peers."""
     if (placed := with_loaders_drop_last(placed, training.engine.dataset)) is not scenario:
         scenario, training = placed, make_training(placed, byzantine, rng)
+    if (scaled := _with_room_in_float16(scenario, training)) is not scenario:
+        scenario, training = scaled, make_training(scaled, byzantine, rng)
     for notice in early_ends(scenario):
         notify(notice)
     return scenario, training
+
+
+def _with_room_in_float16(scenario: Scenario, training: Training) -> Scenario:
+    """Return the scenario with a scale for ``float16`` if a first update comes near the end of its range."""
+    section, engine = scenario.learning.compression, training.engine
+    if section.name != "float16" or "scale" in section.params or scenario.learning.privacy.dp:
+        return scenario
+    peak = float(np.abs(engine.trial_update(training.genesis.params)).max())
+    if not LARGEST_HALF < HEADROOM * peak < np.inf:
+        return scenario
+    scale = 2.0 ** -math.ceil(math.log2(HEADROOM * peak / LARGEST_HALF))
+    learning = scenario.learning.model_copy(
+        update={"compression": section.model_copy(update={"params": {"scale": scale}})}
+    )
+    return scenario.model_copy(update={"learning": learning})
 
 
 def make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> Training:
@@ -120,15 +136,16 @@ def make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> Tr
         and sizes.is_profile
         and size_bytes(sizes.nominal) == size_bytes(sizes.real)
     ):
-        notices.append(Notice(FIXED_SIZE_NOTICE, "fixed_message_size", "learning.compression.name"))
+        raise UserError(
+            "learning.compression: its size_bytes charges an update of the nominal model as few bytes as one "
+            "of the real model; let it grow with its argument, which is the nominal number of parameters"
+        )
     training = Training(engine, optimiser, params, shards, packing, partition, momentum)
     if traits.is_checked:
         notices += _guard_recomputations(training)
     training.is_replayed = traits.has_stakes and replay_steps(scenario) > 0
     check_memory(model.n_parameters, n_computing, max(1, own_states + training.kept_vectors))
     training.initial_spread = section.initial_spread
-    if is_own(section.model.name) and make_loss(section.loss).takes_logits:
-        notices += probability_notices(model, params, dataset)
     for notice in notices:
         notify(notice)
     return training

@@ -53,13 +53,13 @@ class Momentum:
 
 class AdamW:
     mean = square = F(0)
-    p = q = F(1)
+    p = q = F(0)
 
     def step(self, y, g):
         self.mean = F(0.9) * self.mean + F(1 - 0.9) * g
         self.square = F(0.95) * self.square + F(1 - 0.95) * (g * g)
-        self.p, self.q = self.p * F(0.9), self.q * F(0.95)
-        mean, square = self.mean * (F(1) / (F(1) - self.p)), self.square * (F(1) / (F(1) - self.q))
+        self.p, self.q = self.p * F(0.9) + F(1 - 0.9), self.q * F(0.95) + F(1 - 0.95)
+        mean, square = self.mean * (F(1) / self.p), self.square * (F(1) / self.q)
         return y + F(-0.05) * (mean / (np.sqrt(square) + F(1e-8)) + F(0.1) * y)
 
 

@@ -273,3 +273,24 @@ def test_a_sequence_model_may_give_one_row_for_each_sample(is_text, n_classes):
 
 def test_a_function_that_returns_a_module_need_not_take_the_sizes():
     assert make_model(lambda: Nnx(3, nnx.Rngs(0)), {}, (6,), 3).shapes == model_of(Nnx).shapes
+
+
+class Switched(nnx.Module):
+    def __init__(self, rngs):
+        self.dropout, self.dense = nnx.Dropout(0.5, rngs=rngs), nnx.Linear(6, 3, rngs=rngs)
+
+    def __call__(self, x, is_train=True):
+        return self.dense(self.dropout(x, deterministic=not is_train))
+
+
+class Noisy(Switched):
+    def __call__(self, x, noisy=True):
+        return super().__call__(x, noisy)
+
+
+@pytest.mark.parametrize(("kind", "codes"), [(Switched, []), (Noisy, ["random_in_evaluation"])])
+def test_dropout_is_off_in_evaluation_or_named(kind, codes):
+    model = make_model(kind, {}, (6,), 3)
+    params, x = first(model), DATA.x_test
+    assert np.allclose(model.apply(params, x), model.as_tree(params).dense(x), atol=1e-4) == (not codes)
+    assert [notice.code for notice in model.adapter.notices] == codes

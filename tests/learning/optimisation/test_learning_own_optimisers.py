@@ -29,6 +29,13 @@ def flat_with_number(learning_rate):
     return optax.stateless(lambda gradient, _: -learning_rate * gradient)
 
 
+def declared_flat(learning_rate):
+    return flat_with_number(learning_rate)
+
+
+declared_flat.takes_vector = True
+
+
 def tree_with_schedule(learning_rate):
     return optax.sgd(learning_rate(0))
 
@@ -47,8 +54,8 @@ def test_layers_are_scaled_as_optax_scales_them(is_interpreted):
     jax.tree.map(lambda one, other: np.testing.assert_allclose(one, other, atol=1e-5), got, expected)
 
 
-@pytest.mark.parametrize(("name", "notices"), [("flat_with_number", 2), ("tree_with_schedule", 0)])
-def test_what_was_written_for_one_place_works_in_both(name, notices):
+@pytest.mark.parametrize("name", ["declared_flat", "tree_with_schedule"])
+def test_what_was_written_for_one_place_works_in_both(name):
     section = LocalStepsConfig(count=2, optimiser={"name": f"{__name__}:{name}", "learning_rate": 0.1})
     with collecting() as said:
         both = (
@@ -57,14 +64,18 @@ def test_what_was_written_for_one_place_works_in_both(name, notices):
         )
     for optimiser in both:
         np.testing.assert_allclose(stepped(optimiser), START - 0.1 * GRADIENT, atol=1e-6)
-    assert len(said) == notices
+    assert not said
 
 
-@pytest.mark.parametrize(("name", "notices"), [("optax:lamb", 1), ("optax:adam", 0)])
-def test_without_a_model_a_layer_wise_optimiser_gets_a_notice(name, notices):
-    with collecting() as said:
-        make_optimiser(name, {})
-    assert len(said) == notices
+def test_one_that_fails_on_the_tree_is_refused_with_its_own_error():
+    with pytest.raises(UserError, match=r"tree \(.*in flat_with_number.*takes_vector"):
+        make_optimiser(f"{__name__}:flat_with_number", {}, model=MODEL)
+
+
+def test_without_a_model_only_a_layer_wise_optimiser_is_refused():
+    assert stepped(make_optimiser("optax:sgd", {})) == pytest.approx(START - 0.1 * GRADIENT, abs=1e-6)
+    with pytest.raises(UserError, match="model="):
+        make_optimiser("optax:lamb", {})
 
 
 @pytest.mark.parametrize(

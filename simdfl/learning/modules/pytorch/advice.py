@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 import torch
@@ -29,19 +29,8 @@ def draws_in(graph: Graph) -> list[Draw]:
     return [Draw(step.place, step.operator in DROPOUT) for step in graph.steps if _draws(step)]
 
 
-def notices_about(
-    where: str, module: torch.nn.Module, statistics: Collection[str], in_evaluation: Iterable[Draw]
-) -> Iterator[Notice]:
-    """Yield the notices about a module in the modes in which it came; training changes the `statistics`."""
-    frozen = [] if module.training else _frozen_norms(module, statistics)
-    if frozen:
-        yield Notice(
-            f"{where}: the module is in evaluation mode as a whole, so simdfl trains all its layers and replaces "
-            f"the statistics of frozen BatchNorm layers such as {frozen[0]}; to keep them, call train() on the "
-            "module and then eval() on these layers.",
-            "frozen_statistics_replaced",
-            where,
-        )
+def notices_about(where: str, module: torch.nn.Module, in_evaluation: Iterable[Draw]) -> Iterator[Notice]:
+    """Yield the notices about a module in the modes in which it came."""
     loaded = [path for path, part in module.named_modules() if module.training and _seems_loaded(part)]
     if loaded:
         yield Notice(
@@ -66,13 +55,6 @@ def _seems_loaded(part: torch.nn.Module) -> bool:
     """Return whether a group of layers is in evaluation mode but not frozen, as loaders of backbones leave it."""
     is_group = any(True for _ in part.children())
     return is_group and not part.training and any(one.requires_grad for one in part.parameters())
-
-
-def _frozen_norms(module: torch.nn.Module, statistics: Collection[str]) -> list[str]:
-    """Return the layers whose parameters are frozen while a training pass changes their statistics."""
-    paths = dict.fromkeys(name.rpartition(".")[0] for name in statistics)
-    are_trained = {path: {one.requires_grad for one in module.get_submodule(path).parameters()} for path in paths}
-    return [path for path in paths if are_trained[path] == {False}]
 
 
 def _draws(step: Step) -> bool:

@@ -77,7 +77,7 @@ class NativeAdapter(HeldModule):
             is_exclusive = _shares_state(self._copy(True), x)
             layouts, is_exact = self._layouts(example), adapting.calibrates_exactly
             self.passes = Passes(where, self._copy, output_shape, layouts, is_exclusive, is_exact)
-        self.notices = tuple(advice.notices_about(where, self._module, self._statistics, draws))
+        self.notices = tuple(advice.notices_about(where, self._module, draws))
 
     def _try_training(self, x: torch.Tensor) -> tuple[int, ...]:
         """Refuse what training cannot do or repeat; return the shape of one sample's output."""

@@ -16,11 +16,14 @@ import simdfl
 from simdfl.errors import UserError
 from simdfl.learning.augmentation import augmented
 from simdfl.learning.engine.gradients import GradientEngine
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.task import first_weights, load_task
 from simdfl.notices import RECIPE_CHECKS
+from simdfl.results.text.data_sheet import recipe_sheet
 from simdfl.rng import Rng
 from simdfl.scenario import loads, show
 from simdfl.scenario.from_python import load_given, plan_given
+from simdfl.simulation.analysis.data_overview import overview_of
 from simdfl.simulation.assembly.recipe import _rates
 from simdfl.simulation.build import build
 
@@ -210,21 +213,96 @@ def made_by_a_function():
 
 
 @pytest.mark.parametrize(
-    ("data", "stated", "steps", "is_told"),
+    ("data", "stated", "steps"),
     [
-        (made_by_a_function, {}, [2, 3], False),
-        (made_by_a_function(), {"drop_last": False}, [3, 4], False),
-        ({"a": loader(17, False), "b": loader(25, False), "test": loader(9, True)}, {}, [3, 4], False),
-        ({"a": loader(17, True), "b": loader(25, False), "test": loader(9, False)}, {}, [2, 3], True),
-        ({"a": loader(5, True), "b": loader(25, True), "test": loader(9, False)}, {}, [1, 3], True),
+        (made_by_a_function, {}, [2, 3]),
+        (made_by_a_function(), {"drop_last": False}, [3, 4]),
+        ({"a": loader(17, False), "b": loader(25, False), "test": loader(9, True)}, {}, [3, 4]),
+        ({"a": loader(17, True), "b": loader(25, False), "test": loader(9, False)}, {"drop_last": True}, [2, 3]),
+        ({"a": loader(5, True), "b": loader(25, True), "test": loader(9, False)}, {}, [0, 3]),
     ],
 )
-def test_epochs_drop_their_last_batch_as_the_training_loaders_do(data, stated, steps, is_told):
+def test_epochs_drop_their_last_batch_as_the_training_loaders_do(data, stated, steps):
     learning = {"dataset": {"name": lambda: data} if isinstance(data, dict) else data, "batch_size": 8}
     world = build(loaded(learning | {"local_steps": {"epochs": 1} | stated, "model": "logistic"}).scenario)
     engine = world.training.engine
     assert [engine.batching.steps(engine.samples_of(peer)) for peer in range(2)] == steps
-    assert ("last_batch" in {notice.code for notice in world.notices}) == is_told
+
+
+@pytest.mark.parametrize(("second", "cure"), [(False, "set it to true or false"), (True, "lower learning")])
+def test_loaders_are_refused_that_disagree_on_drop_last_or_all_drop_their_only_batch(second, cure):
+    data = {"a": loader(5, True), "b": loader(6, second), "test": loader(9, False)}
+    learning = {"dataset": {"name": lambda: data}, "batch_size": 8, "local_steps": {"epochs": 1}}
+    with pytest.raises(UserError, match=cure):
+        build(loaded(learning).scenario)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["parameter_server", "all_reduce"])
+def test_a_peer_whose_only_batch_is_dropped_makes_no_step(protocol):
+    module = network()
+    rounds = {"epochs": 1, "drop_last": True, "optimiser": optim.SGD(module.parameters(), 0.2)}
+    learning = {"model": module, "local_steps": rounds, "batch_size": 40, "partition": [[0], list(range(40))]}
+    halved = descend(copied := network(), optim.SGD(copied.parameters(), 0.1), 3)
+    torch.testing.assert_close(trained(learning, 3, name=protocol), halved, atol=1e-6, rtol=0)
+
+
+class WithSpareHead(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.spare, self.body = nn.Linear(4, 3), network()
+        nn.init.zeros_(self.body[4].weight)  # the layers before it begin with gradients of 0, and do decay
+
+    def forward(self, x):
+        return self.body(x)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("is_local", "arithmetic"), [(False, "portable"), (False, "exact"), (True, "exact")])
+def test_a_parameter_without_a_gradient_does_not_decay(is_local, arithmetic):
+    module = WithSpareHead()
+    optimiser = optim.SGD(module.parameters(), 0.1, momentum=0.5, weight_decay=0.2)
+    learning = {"local_steps": {"count": 4, "optimiser": optimiser}} if is_local else {"optimiser": optimiser}
+    learning |= {"model": module, "initial_weights": module.state_dict()}
+    ours = trained(learning, 1 if is_local else 4, arithmetic=arithmetic)
+    torch.testing.assert_close(ours, descend(module, optimiser, 4), atol=1e-6, rtol=0)
+
+
+@pytest.mark.parametrize("rates", [(0.02, 0.02), (0.02, 0.0001)])
+def test_a_warm_up_does_not_hide_the_rates_of_groups(rates):
+    module = network()
+    optimiser = optim.SGD([{"params": module[at].parameters(), "lr": lr} for at, lr in zip((0, 2), rates)])
+    schedulers.LambdaLR(optimiser, lambda step: step / 4)
+    learning = {"optimiser": optimiser, "optimiser.schedule": "cosine"}
+    if rates[0] == rates[1]:
+        assert loaded(learning).scenario.learning.optimiser.learning_rate == 0.02
+    else:
+        with pytest.raises(UserError, match="groups differ in lr"):
+            loaded(learning)
+
+
+def test_local_adam_makes_torchs_first_steps_to_the_last_digits():
+    gradients = np.random.default_rng(0).normal(size=(3, 200)).astype(np.float32)
+    theirs, rule = torch.zeros(200, dtype=torch.float64), LOCAL_OPTIMISERS["adam"](1.0)
+    optimiser, ours = optim.Adam([theirs], 1.0), np.zeros(200, np.float32)
+    state = rule.init(ours)
+    for gradient in gradients:
+        theirs.grad = torch.tensor(gradient).double()
+        optimiser.step()
+        change, state = rule.update(gradient, state, ours)
+        ours = ours + change
+    np.testing.assert_allclose(ours, theirs, atol=1e-6, rtol=0)
+
+
+def test_the_recipe_shows_adams_eps_and_where_batch_norms_statistics_come_from():
+    learning = {
+        "model": nn.Sequential(nn.BatchNorm1d(4), nn.Linear(4, 3)),
+        "optimiser": "adam",
+        "passes": "torch",
+    }
+    note = recipe_sheet(overview_of(build(loaded(learning).scenario), is_private=False).figures).note
+    assert "adam has eps 0.001" in note
+    assert "computed from 40 training samples" in note
 
 
 SITES = """

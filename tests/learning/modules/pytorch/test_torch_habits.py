@@ -97,13 +97,20 @@ def test_a_layer_in_evaluation_mode_stays_so_while_the_others_train(given):
     assert notices_of(model) == []
 
 
-def test_frozen_statistics_of_a_module_in_evaluation_mode_get_a_notice_unless_train_keeps_them():
-    module = pretrained()
-    assert notices_of(model_of(module)) == []
-    assert [notice.code for notice in notices_of(model_of(module.eval()))] == ["frozen_statistics_replaced"]
-    model = model_of(pretrained(Overriding).eval())
+def without_scale():
+    norm = nn.BatchNorm1d(4, affine=False)
+    norm.running_mean.fill_(2)
+    backbone = nn.Sequential(norm, nn.Linear(4, 4)).requires_grad_(False)
+    return nn.Sequential(backbone, nn.Identity(), nn.BatchNorm1d(4, affine=False), nn.Linear(4, 2))
+
+
+@pytest.mark.parametrize("make", [pretrained, lambda: pretrained(Overriding), without_scale])
+def test_in_a_module_in_evaluation_mode_only_frozen_layers_keep_their_statistics(make):
+    model = model_of(make().eval())
+    frozen, trained = (one for one in calibrated(model).modules() if isinstance(one, nn.BatchNorm1d))
+    assert frozen.running_mean.tolist() == [2] * 4
+    assert trained.running_mean.all()
     assert notices_of(model) == []
-    assert calibrated(model)[0].running_mean.tolist() == [2] * 4
 
 
 @pytest.mark.parametrize(("is_trained", "codes"), [(True, ["trained_in_evaluation_mode"]), (False, [])])

@@ -13,13 +13,13 @@ from simdfl.errors import UserError
 from simdfl.learning.engine import kernels, native
 from simdfl.learning.engine.calibration import for_inference
 from simdfl.learning.engine.evaluation import accuracy_and_loss, in_pieces
+from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.models import make_model
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
 from simdfl.protocols.node import Node
 from simdfl.rng import Rng
 from simdfl.scenario.from_python import load_given
-from simdfl.simulation.build import build
 
 RNG = np.random.default_rng(0)
 X, Y = RNG.random((40, 4), np.float32), np.arange(40) % 2
@@ -50,24 +50,82 @@ def own_loss(outputs, targets):
     return (outputs - targets) ** 2 @ np.ones(1, np.float32)
 
 
+def of_bits(h, y):
+    return F.binary_cross_entropy_with_logits(h[:, 0], y.float())
+
+
+@pytest.mark.parametrize("passes", ["torch", pytest.param("jax", marks=pytest.mark.slow)])
 @pytest.mark.parametrize(
-    ("function", "width", "loss", "code"),
+    ("function", "width", "loss", "of_layer"),
     [
-        (lambda h: h.softmax(1), 2, nn.CrossEntropyLoss(label_smoothing=0.1), "softmax_twice"),
-        (lambda h: h.log_softmax(1).exp().clone(), 2, "cross_entropy", "softmax_twice"),
-        (torch.sigmoid, 2, "cross_entropy", "outputs_are_probabilities"),
-        (lambda h: h.sigmoid()[:, 0], 1, "multi_label", "outputs_are_probabilities"),
-        (torch.sigmoid, 1, {"name": own_loss, "task": "multi_label"}, "outputs_are_probabilities"),
-        (torch.sigmoid, 1, "squared_error", None),
-        (lambda h: h.log_softmax(1), 2, "cross_entropy", None),
-        (lambda h: 0.5 + h / 10, 1, "multi_label", None),  # logits that begin from 0 to 1
+        (lambda h: h.softmax(1), 2, "cross_entropy", F.cross_entropy),
+        (lambda h: h.log_softmax(1).exp().clone(), 2, nn.NLLLoss(), F.cross_entropy),
+        (lambda h: h.log_softmax(1), 2, nn.NLLLoss(), F.cross_entropy),
+        (torch.sigmoid, 2, "cross_entropy", F.cross_entropy),
+        (lambda h: h.sigmoid()[:, 0], 1, nn.BCELoss(), of_bits),
+        (lambda h: 0.5 + h / 10, 1, "multi_label", lambda h, y: of_bits(0.5 + h / 10, y)),  # these are logits
+        (torch.sigmoid, 1, {"name": own_loss, "task": "multi_label"}, lambda h, y: (h.sigmoid()[:, 0] - y) ** 2),
+        (torch.sigmoid, 1, "squared_error", lambda h, y: (h.sigmoid()[:, 0] - y) ** 2),
     ],
 )
-def test_probabilities_are_noticed_by_their_values(function, width, loss, code):
+def test_a_loss_reads_probabilities_as_what_they_are(function, width, loss, of_layer, passes):
     torch.manual_seed(0)
-    world = build(scenario_of(Then(function, width), (X, Y), loss=loss, passes="torch"))
-    codes = {one.code for one in world.notices} & {"softmax_twice", "outputs_are_probabilities"}
-    assert codes == {code} - {None}
+    module = Then(function, width)
+    data, model, params = task(module, (X, Y, X, Y), loss=loss, passes=passes)
+    engine = GradientEngine(model, data, "full")
+    expected = of_layer(module.layer(torch.tensor(X)), torch.tensor(Y)).mean()
+    slopes = torch.cat([one.flatten() for one in torch.autograd.grad(expected, list(module.parameters()))])
+    assert engine.evaluate(params).loss == pytest.approx(expected.item(), rel=1e-5)
+    np.testing.assert_allclose(engine.request(engine.put(params), b"seed").value(), slopes, atol=1e-6)
+
+
+@pytest.mark.parametrize("loss", ["multi_label", {"name": own_loss, "task": "multi_label"}])
+def test_a_probability_above_one_half_is_a_yes(loss):
+    data, model, _ = task(Then(torch.sigmoid, 1), (X, Y, X, Y), loss=loss, passes="torch")
+    accuracy = GradientEngine(model, data, 4).evaluate(np.float32([1, 0, 0, 0, -0.3])).accuracy
+    assert accuracy == np.mean((X[:, 0] > 0.3) == Y) != 0.5
+
+
+@pytest.mark.parametrize("function", [torch.tanh, F.logsigmoid])
+def test_nllloss_is_refused_on_what_are_no_log_probabilities(function):
+    with pytest.raises(UserError, match="end it with a log_softmax"):
+        task(Then(function), (X, Y), loss=nn.NLLLoss(), passes="torch")
+
+
+def test_a_loss_with_class_weights_is_one_mean_over_all_pieces():
+    module, loss, y = Then(torch.tanh), nn.CrossEntropyLoss(torch.tensor([1.0, 9.0])), np.sort(Y)
+    data, model, params = task(module, (X, y, X, y), loss=loss, passes="torch")
+    outputs = module(torch.tensor(X))
+    expected = np.mean(outputs.argmax(1).numpy() == y), loss(outputs, torch.tensor(y)).item()
+    assert accuracy_and_loss(model, params, in_pieces(data.x_test, data.y_test, 16)) == pytest.approx(expected)
+
+
+def test_batch_statistics_are_taken_over_mixed_test_samples():
+    y = np.arange(512) // 256
+    x = (y[:, None] + RNG.normal(0, 0.02, (512, 1))).astype(np.float32)
+    module = nn.Sequential(nn.BatchNorm1d(1, affine=False, track_running_stats=False), nn.Linear(1, 2))
+    data, model, _ = task(module, (x, y, x, y), passes="torch")
+    engine, params = GradientEngine(model, data, 4), np.float32([-1, 1, 0, 0])
+    assert engine.evaluate(params).accuracy == engine.evaluate_on(params, np.arange(512)).accuracy == 1
+    assert engine.test_hits(params).all()
+
+
+def tied_by_memory():
+    module = nn.Sequential(nn.Linear(4, 2), nn.Linear(2, 4), nn.Linear(4, 2))
+    module[1].weight = nn.Parameter(module[0].weight.t())
+    return module
+
+
+@pytest.mark.parametrize("is_built", [False, True])
+def test_parameters_that_share_their_memory_are_refused(is_built):
+    with pytest.raises(UserError, match=r"0\.weight and 1\.weight share their memory"):
+        task(tied_by_memory() if is_built else tied_by_memory, (X, Y), passes="torch")
+
+
+def test_parameters_may_lie_side_by_side_in_one_vector():
+    module = Then(torch.tanh)
+    nn.utils.vector_to_parameters(torch.arange(10.0), module.parameters())
+    assert task(module, (X, Y), passes="torch")[2].tolist() == list(range(10))
 
 
 @pytest.mark.parametrize("options", [{}, {"weight": torch.tensor([1.0, 2, 5]), "label_smoothing": 0.2}])

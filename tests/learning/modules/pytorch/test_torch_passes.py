@@ -390,10 +390,7 @@ def test_the_notices_about_a_module_need_no_export():
     module = nn.Sequential(frozen, Net(lambda _, h: F.dropout(h, 0.5)), nn.Softmax(1)).eval()
     with collecting() as notices:
         model_of(module).check_data(Dataset("", ROWS, Y, ROWS, Y, 2))
-    assert [one.code for one in notices] == [
-        "frozen_statistics_replaced",
-        "random_in_evaluation",
-    ]
+    assert [one.code for one in notices] == ["random_in_evaluation"]
 
 
 @pytest.mark.parametrize(

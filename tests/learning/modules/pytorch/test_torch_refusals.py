@@ -195,7 +195,7 @@ def test_so_does_a_local_optimiser():
         (nn.CrossEntropyLoss(), "use cross_entropy"),
         (nn.functional.mse_loss, "use squared_error"),
         (nn.KLDivLoss, "with jax.numpy"),
-        (nn.BCELoss(), "use BCEWithLogitsLoss"),
+        (nn.BCELoss(), "use multi_label"),
     ],
 )
 def test_a_loss_of_torch_names_its_equivalent(given, words):

@@ -79,7 +79,6 @@ def test_both_ways_give_the_same_weights_in_the_same_simulated_time(changes):
     torch.testing.assert_close(by_torch.weights.state_dict(), by_jax.weights.state_dict(), atol=1e-6, rtol=0)
     assert by_torch.figures["loss"] == pytest.approx(by_jax.figures["loss"], rel=1e-5)
     assert by_torch.figures["simulated_s"] == by_jax.figures["simulated_s"]
-    assert "export_differs" not in codes(by_jax)
 
 
 @pytest.mark.parametrize("changes", [{}, {"learning.local_steps": LOCAL | {"count": 2}}])
@@ -155,12 +154,13 @@ def test_an_export_that_differs_on_one_real_sample_is_refused():
     assert str(raised.value).endswith("set learning.passes: torch")
 
 
-def test_an_export_that_differs_only_with_the_final_weights_gets_a_notice(monkeypatch):
+def test_an_export_that_differs_only_with_the_final_weights_fails_the_run(monkeypatch):
     tanh = RULES["tanh"]
     monkeypatch.setitem(RULES, "tanh", lambda x: tanh(x.clip(-0.6, 0.6)))
     module = nn.Sequential(nn.Flatten(), nn.Linear(25, 2), nn.Tanh())
     nn.init.constant_(module[1].weight, 0.01)
-    assert "export_differs" in codes(simulate(module, {"learning.optimiser.learning_rate": 30}))
+    with pytest.raises(UserError, match=r"with the final weights.*set learning\.passes: torch"):
+        simulate(module, {"learning.optimiser.learning_rate": 30})
 
 
 class Tagging(nn.Module):

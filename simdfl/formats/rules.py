@@ -48,11 +48,9 @@ class Rules:
     def of_task(self) -> dict[str, Any]:
         """The keywords of :func:`~simdfl.learning.task.load_task`."""
         from simdfl.formats.earlier_data import data_reader
-        from simdfl.formats.earlier_models import loss_arguments, model_maker
+        from simdfl.formats.earlier_models import model_maker
 
-        return {"read": data_reader(self.revision), "make": model_maker(self.revision)} | loss_arguments(
-            self.revision
-        )
+        return {"read": data_reader(self.revision), "make": model_maker(self.revision)}
 
     @property
     def of_optimisers(self) -> dict[str, Any]:

@@ -54,9 +54,9 @@ class Cluster:
         self.endings: tuple[type[Exception], ...] = (KilledWorker, NoValidWorkerError)
         """What a job raises whose workers were killed."""
         self._seen_s = self._moved_s = time.monotonic()
-        is_adaptive = getattr(client.cluster, "_adaptive", None) is not None
-        self._is_on_demand = not self._workers() or is_adaptive
-        """Whether workers come as from a batch system; behind an address, the only sign is that none is there."""
+        self._is_on_demand = not self._workers() or hasattr(client.cluster, "adapt")
+        """Whether workers may come by themselves. Dask does not tell whether a cluster adapts, only that it can.
+        Behind an address, the only sign is that no worker is there."""
 
     def _workers(self) -> list[dict[str, Any]]:
         """Return what the scheduler knows of each worker."""
@@ -178,7 +178,7 @@ def _client_of(scheduler: Scheduler) -> AbstractContextManager[Any]:
         raise UserError("scheduler: is asynchronous; give its address instead")
     if isinstance(scheduler, Client):
         return nullcontext(scheduler)
-    if not isinstance(scheduler, str) and not hasattr(type(scheduler), "scheduler_address"):
+    if not isinstance(scheduler, str) and not hasattr(scheduler, "scheduler_address"):
         raise UserError(
             f"scheduler: is a {type(scheduler).__name__}; give an address, a Dask Client or a cluster"
         )

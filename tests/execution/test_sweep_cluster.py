@@ -174,6 +174,44 @@ def test_a_client_or_a_cluster_serves_and_stays_open(tmp_path):
             assert client.submit(abs, -1, pure=False).result() == 1
 
 
+class Managed:
+    """A cluster that a service scales, as dask-gateway's: its address is on the object, and nothing adapts here."""
+
+    asynchronous, security, status = False, None, "running"
+
+    def __init__(self, inner):
+        self.loop, self.scheduler_address = inner.loop, inner.scheduler_address
+
+    def __await__(self):
+        yield from ()
+        return self
+
+    def adapt(self, minimum=None, maximum=None):
+        """The service scales it."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("as_client", [False, True])
+def test_a_cluster_that_a_service_scales_may_replace_all_its_workers(tmp_path, monkeypatch, capsys, as_client):
+    from distributed import Client
+
+    monkeypatch.setattr(cluster, "QUIET_S", 0.1)
+    monkeypatch.setattr(cluster, "WITHOUT_WORKERS_S", 0.1)
+    monkeypatch.setattr(jobs, "LOOK_EVERY_S", 0.1)
+    with local_cluster(tmp_path, processes=False, protocol="tcp") as made, Client(Managed(made)) as client:
+
+        def replace_the_worker(self):
+            made.scale(0)
+            while client.nthreads():
+                time.sleep(0.05)
+            threading.Timer(1.5, made.scale, [1]).start()
+            return ""
+
+        monkeypatch.setattr(cluster.Cluster, "warning", replace_the_worker)
+        assert squares(client if as_client else client.cluster, 2, 3) == [4, 9]
+    assert capsys.readouterr().err.count(cluster.WAITING) == 1
+
+
 def test_anything_else_is_no_scheduler():
     with pytest.raises(UserError, match=r"^scheduler: .*Client"):
         squares(8786, 2)

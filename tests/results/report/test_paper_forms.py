@@ -13,7 +13,6 @@ from matplotlib.text import Text
 from scipy import stats
 
 from simdfl.errors import UserError
-from simdfl.notices import SimdflNotice
 from simdfl.results.report.drawing import report_style
 from simdfl.results.report.sweep_pictures import sweep_pictures
 from simdfl.results.study import PAGE_INCHES, Study
@@ -247,8 +246,8 @@ def test_every_label_of_a_report_lies_in_its_figure(saved, keys):
 
 
 @pytest.mark.extended
-def test_a_given_size_is_kept_with_a_warning_if_it_cuts_labels(study, saved, tmp_path):
-    with pytest.warns(SimdflNotice) as caught:
-        study.save_pdf(tmp_path / "a.pdf", kind="heatmap", size=(1.5, 1.0), labels=LONG_NAMES)
-    assert [warning.message.args[0].code for warning in caught] == ["cut_labels"]
-    assert tuple(saved[0][0].get_size_inches()) == (1.5, 1.0)
+@pytest.mark.parametrize(("size", "is_kept"), [((1.5, 1.0), False), ((7.0, 5.0), True)])
+def test_a_given_size_grows_only_if_it_would_cut_labels(study, saved, tmp_path, size, is_kept):
+    study.save_pdf(tmp_path / "a.pdf", kind="heatmap", size=size, labels=LONG_NAMES)
+    assert not cut_off(*saved[0])
+    assert (tuple(saved[0][0].get_size_inches()) == size) == is_kept

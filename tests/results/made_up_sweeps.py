@@ -7,6 +7,7 @@ from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.design import design_of
 from simdfl.results.sweeps.effects import effects
 from simdfl.results.sweeps.estimates import drawable
+from simdfl.results.text.sweep_findings import answers
 
 
 def sweep_of(keys, points, twins=None):
@@ -30,3 +31,9 @@ def picture_of(tables, column):
 def verdicts(tables, column="accuracy"):
     """Return {(subject, name of the axis): verdict}; the subject is None where subjects are compared."""
     return {(one.subject, one.name): one.verdict for one in effects(design_of(tables, drawable(tables)), column)}
+
+
+def answer_on(tables, word):
+    """Return the answer whose question has a word."""
+    [answer] = [one for one in answers(tables) if word in one.question]
+    return answer

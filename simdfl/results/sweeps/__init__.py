@@ -2,7 +2,7 @@
 
 * ``sweep_tables``: makes and writes ``runs``, ``steps`` and ``points``
 * ``estimates``: means and intervals by point
-* ``design``, ``effects``: the axes that a sweep varies, and which of them matter
+* ``design``, ``effects``, ``significance``: the axes that a sweep varies, which of them matter, and the test
 * ``conditions``: sweeps that vary one factor at a time: what each condition costs, and which ones break training
 * ``cost_split``: one-off and recurring costs
 * ``facets``: the runs that a figure shows, and the keys of its lines and panels

@@ -32,7 +32,11 @@ class Axis:
     @property
     def settings(self) -> pd.Series:
         """The labels with the axis's name, unless they have it already."""
-        return self.labels if len(self.keys) != 1 or self.has_factors else f"{self.name} " + self.labels
+        return self.labels.map(self.setting)
+
+    def setting(self, label: str) -> str:
+        """Return one of the :attr:`settings`."""
+        return label if len(self.keys) != 1 or self.has_factors else f"{self.name} {label}"
 
 
 @dataclass(frozen=True)
@@ -42,10 +46,6 @@ class Design:
     runs: pd.DataFrame
     subjects: Axis
     conditions: list[Axis]
-
-    def is_judged_at_base(self, axis: Axis) -> bool:
-        """Return whether an axis crosses ``one_at_a_time``, over whose conditions an average would say little."""
-        return not axis.has_factors and any(other.has_factors for other in self.conditions)
 
 
 def design_of(tables: SweepTables, runs: pd.DataFrame) -> Design:

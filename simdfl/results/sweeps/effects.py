@@ -1,15 +1,13 @@
-"""Which axes of a sweep matter to a figure, judged seed by seed within each subject.
+"""Which axes of a sweep matter to a figure.
 
-Two values of an axis are compared by a paired t test. A seed is one observation: its gap, averaged over the other
-axes. All tests of a figure share one chance of a false alarm, by Holm's procedure with weights. A pair's weight
-follows from the root mean square of its gaps. Without an effect, that is independent of the t statistic, so wide
-gaps can get more of the chance, and negligible ones none.
+Two values of an axis are compared in each setting of all other axes, and nothing is averaged but seeds. So every
+mean is one of the sweep's table, and effects that cancel, or that need each other, are found like any other.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from itertools import combinations
 
 import numpy as np
@@ -17,18 +15,19 @@ import pandas as pd
 
 from simdfl.results.metrics.measures import MORE_IS_BETTER, SHARES
 from simdfl.results.sweeps.design import Axis, Design
+from simdfl.results.sweeps.significance import FALSE_ALARM, Judged, judge, paired, with_gaps
 from simdfl.scenario.sweeps.sweep_file import BASE, FACTOR
 
-FALSE_ALARM = 0.04
-"""The chance of any false "clear" under normal noise; it leaves room below 5 % for other noise."""
 LEAST_DIFFERENCE, LEAST_FACTOR = 0.01, 1.02
 """The margin below which a gap does not matter: in a share or in R², and in any other figure."""
-LEAST_SPREAD, MOST_WEIGHT = 0.25, 50.0
-"""In margins. Rounded figures can agree by chance, and one diverged setting must not take all the weight."""
 LEAST_R2 = -1.0
 """How far below this a diverged model ends is noise, which would hide that it has diverged."""
-MOST_LEVELS = 16
+MOST_LEVELS = 32
 """The values of a longer axis are compared only with its first and its last."""
+ERRORS_APART = 3.0
+"""Two gaps differ if they are this many standard errors apart."""
+SCATTER = 5.0
+"""The seeds of other settings scatter if they spread this many times as widely as those of a pair."""
 CLEAR, UNCLEAR, SMALL = "clear", "unclear", "small"
 
 
@@ -36,10 +35,26 @@ CLEAR, UNCLEAR, SMALL = "clear", "unclear", "small"
 class Effect:
     """The gap between two values of an axis for one `subject`, which is None if subjects are compared.
 
-    `name` is that of the axis, or of a factor of ``one_at_a_time``. `gap` is a difference or the logarithm of a
-    factor, and `means` belong to the `worse` and the `better` value. It `is_partial` if some runs have no
-    figure although their counterparts do. The verdict :data:`SMALL` is no test's: it says that no two
-    runs that differ only along the axis are a margin apart.
+    Parameters
+    ----------
+    name : str
+        That of the axis, or of a factor of ``one_at_a_time``.
+    verdict : str
+        :data:`SMALL` is no test's: it says that no two runs that differ only along the axis are a margin apart.
+    is_partial : bool
+        Whether some runs have no figure although their counterparts do.
+    at : mapping
+        The setting of each other axis in which the `worse` and the `better` value are compared.
+    along : mapping
+        The mean of each value of the axis in that setting; NaN without one.
+    runs : tuple
+        Where in the design's runs one of the worse and one of the better value stand.
+    gap : float
+        The difference of the two means, or the logarithm of their ratio.
+    may_be_luck : bool
+        Whether the pair's seeds agree closely, while those of other settings scatter across its gap.
+    elsewhere : Effect, optional
+        A setting in which the better value clearly loses, or else one in which it gains far less.
     """
 
     subject: str | None
@@ -49,10 +64,18 @@ class Effect:
     is_partial: bool = False
     worse: str = ""
     better: str = ""
-    means: tuple[float, float] = (np.nan, np.nan)
+    at: Mapping[Axis, str] = field(default_factory=dict)
+    along: Mapping[str, float] = field(default_factory=dict)
+    runs: tuple[int, ...] = ()
     gap: float = 0.0
     p: float = 1.0
-    weight: float = 0.0
+    may_be_luck: bool = False
+    elsewhere: Effect | None = None
+
+    @property
+    def means(self) -> tuple[float, float]:
+        """Those of the worse and of the better value."""
+        return self.along[self.worse], self.along[self.better]
 
     @property
     def rank(self) -> tuple[bool, bool, float]:
@@ -72,17 +95,12 @@ def margin_of(column: str) -> float:
 
 def effects(design: Design, column: str) -> list[Effect]:
     """Return for each subject and axis the widest clear gap, or else the widest; the greatest effect first."""
-    cells = [_pairs(design, column, *comparison) for comparison in _comparisons(design)]
-    pairs = [(index, pair) for index, cell in enumerate(cells) for pair in cell if pair.weight]
-    weight_left = sum(pair.weight for _, pair in pairs)
-    for index, pair in sorted(pairs, key=lambda entry: entry[1].p / entry[1].weight):
-        if pair.p > FALSE_ALARM * pair.weight / weight_left:
-            break
-        weight_left -= pair.weight
-        if pair.gap >= margin_of(column):
-            cells[index].append(replace(pair, verdict=CLEAR))
-    widest = [max(cell, key=lambda pair: pair.rank) for cell in cells if cell]
-    return sorted(widest, key=lambda effect: effect.rank, reverse=True)
+    compared = [_Comparison(design, column, *comparison) for comparison in _comparisons(design)]
+    tested = [one for one in compared if not one.is_small and len(one.worse)]
+    settings = design.runs.groupby(["point", "run"])[column].count().astype(bool).sum()
+    verdicts = dict(zip(tested, judge([one.pairs for one in tested], margin_of(column), settings)))
+    found = [one.widest(verdicts[one]) if one in verdicts else one.about for one in compared if one.has_values]
+    return sorted(found, key=lambda effect: effect.rank, reverse=True)
 
 
 def idle_names(found: list[Effect]) -> list[str]:
@@ -106,60 +124,95 @@ def _comparisons(design: Design) -> Iterator[tuple[Effect, np.ndarray, list[str]
                 yield Effect(subject, axis, str(factor)), is_own, [BASE, *labels.unique()]
 
 
-def _cube(design: Design, column: str, axis: Axis, chosen: np.ndarray, levels: list[str]) -> np.ndarray:
-    """Return a column's values (levels, settings of the other axes, seeds); NaN where a run has none."""
-    level = pd.Index(levels).get_indexer(pd.Index(axis.labels))
-    chosen = chosen & (level >= 0)
-    others = [other.labels.to_numpy()[chosen] for other in design.conditions if other is not axis]
-    seeds = design.runs["seed"].to_numpy()[chosen]
-    setting = pd.Series(list(zip(*others)) or 0, range(len(seeds))).factorize()[0]
-    seed = pd.factorize(seeds)[0]
-    cube = np.full((len(levels), setting.max(initial=0) + 1, seed.max(initial=0) + 1), np.nan)
-    cube[level[chosen], setting, seed] = design.runs[column].to_numpy(dtype=float)[chosen]
-    return cube
+class _Comparison:
+    """The pairs along one axis. A *cell* is a value of that axis in one setting of the others."""
+
+    def __init__(self, design: Design, column: str, about: Effect, chosen: np.ndarray, levels: list[str]) -> None:
+        self._margin = margin_of(column)
+        self._others = [axis for axis in design.conditions if axis is not about.axis]
+        self._names = [one.removeprefix(f"{about.name} ") for one in levels] if about.axis.has_factors else levels
+        values = self._arrange(design, column, pd.Index(levels).get_indexer(pd.Index(about.axis.labels)), chosen)
+        badness = _badness(values, column)
+        is_missing = np.isnan(badness)
+        is_partial = bool((is_missing.any(axis=0) & ~is_missing.all(axis=0)).any())
+        self.has_values = not is_missing.all()
+        with with_gaps():
+            widest = np.nanmax(np.fmax.reduce(badness) - np.fmin.reduce(badness))
+            self._means = np.nanmean(values, axis=2)
+        self.is_small = not is_partial and widest < self._margin
+        self.about = replace(about, verdict=SMALL if self.is_small else UNCLEAR, is_partial=is_partial)
+        self._pair_up(badness, _badness(self._means, column))
+
+    def _arrange(self, design: Design, column: str, level: np.ndarray, chosen: np.ndarray) -> np.ndarray:
+        """Return a column's values (levels, settings, seeds), with NaN where a run has none."""
+        rows = np.flatnonzero(chosen & (level >= 0))
+        labels = [axis.labels.to_numpy()[rows] for axis in self._others]
+        setting, self._settings = pd.Series(list(zip(*labels)) or [()] * len(rows), dtype=object).factorize()
+        seed = pd.factorize(design.runs["seed"].to_numpy()[rows])[0]
+        values = np.full((len(self._names), setting.max(initial=0) + 1, seed.max(initial=0) + 1), np.nan)
+        values[level[rows], setting, seed] = design.runs[column].to_numpy(dtype=float)[rows]
+        self._rows = np.zeros(values.shape[:2], dtype=int)
+        self._rows[level[rows], setting] = rows
+        return values
+
+    def _pair_up(self, badness: np.ndarray, of_means: np.ndarray) -> None:
+        """Find for each pair of cells with a common seed its ``setting``, its levels and its ``gap``."""
+        levels, settings, seeds = badness.shape
+        ones, others = np.array(_compared(levels, self.about.axis.has_factors), dtype=int).reshape(-1, 2).T
+        gaps = of_means[ones] - of_means[others]
+        pair, self.setting = np.nonzero(~np.isnan(badness[ones] - badness[others]).all(axis=2) & ~np.isnan(gaps))
+        ones, others, gaps = ones[pair], others[pair], gaps[pair, self.setting]
+        self.worse, self.better = np.where(gaps > 0, [ones, others], [others, ones])
+        self.gap = abs(gaps)
+        cells = [level * settings + self.setting for level in (self.worse, self.better)]
+        self.pairs = paired(badness.reshape(-1, seeds), *cells)
+
+    def widest(self, judged: Judged) -> Effect:
+        """Return the widest clear gap, or else the widest. One at the base of ``one_at_a_time`` leads."""
+        is_clear = judged.passes & (np.minimum(self.gap, self.pairs.mean) >= self._margin)
+        factors = [place for place, axis in enumerate(self._others) if axis.has_factors]
+        is_base = np.array([any(labels[place] == BASE for place in factors) for labels in self._settings])
+        matters = self.gap >= self._margin
+        first = np.lexsort((-np.arange(len(matters)), self.gap, is_base[self.setting] & matters, is_clear))[-1]
+        is_sure = is_clear & (judged.p * len(judged.p) <= FALSE_ALARM)  # a second claim needs Bonferroni's level
+        other = self._exception(first, is_sure, judged)
+        elsewhere = None if other is None else self._effect(other, is_sure, judged)
+        return replace(self._effect(first, is_clear, judged), elsewhere=elsewhere)
+
+    def _exception(self, first: int, is_clear: np.ndarray, judged: Judged) -> int | None:
+        """Return the pair that speaks most against taking the `first` one for the rule, if any does."""
+        is_same = (self.worse == self.worse[first]) & (self.better == self.better[first])
+        is_beaten = (self.worse == self.better[first]) & (self.setting != self.setting[first])
+        is_reversed = is_beaten & (self.better == self.worse[first])
+        if (reversals := is_clear & (is_beaten if self.about.subject is None else is_reversed)).any():
+            return int(np.argmax(self.gap * reversals))
+        gains = np.select([is_same, is_reversed], [self.gap, -self.gap], np.inf)
+        least = int(np.argmin(gains))
+        noise = ERRORS_APART * np.nan_to_num(np.hypot(*judged.error[[first, least]]))
+        return least if gains[first] - gains[least] > max(gains[first] / 2, noise, self._margin) else None
+
+    def _effect(self, pair: int, is_clear: np.ndarray, judged: Judged) -> Effect:
+        levels, setting = [self.worse[pair], self.better[pair]], self.setting[pair]
+        return replace(
+            self.about,
+            verdict=CLEAR if is_clear[pair] else UNCLEAR,
+            worse=self._names[levels[0]],
+            better=self._names[levels[1]],
+            at=dict(zip(self._others, self._settings[setting])),
+            along=dict(zip(self._names, self._means[:, setting])),
+            runs=tuple(self._rows[levels, setting]),
+            gap=float(self.gap[pair]),
+            p=float(judged.p[pair]),
+            may_be_luck=bool(
+                max(self.pairs.variance[pair], self._margin**2) * SCATTER**2 < self.pairs.pooled[pair]
+            ),
+        )
 
 
-def _pairs(design: Design, column: str, about: Effect, chosen: np.ndarray, levels: list[str]) -> list[Effect]:
-    """Return the tests along one axis; none if no run has a value."""
-    from scipy.special import stdtr
-
-    sign, margin = -1.0 if column in MORE_IS_BETTER else 1.0, margin_of(column)
-    values = _cube(design, column, about.axis, chosen, levels)
-    scaled = _scaled(values, column)
-    if np.isnan(scaled).all():
-        return []
-    if not _is_partial(scaled) and np.nanmax(np.fmax.reduce(scaled) - np.fmin.reduce(scaled)) < margin:
-        return [replace(about, verdict=SMALL)]
-    if design.is_judged_at_base(about.axis):
-        values = _cube(design, column, about.axis, chosen & (design.runs[FACTOR] == BASE).to_numpy(), levels)
-    scaled = _scaled(values.clip(min=LEAST_R2), column)
-    about, is_known = replace(about, is_partial=_is_partial(scaled)), ~np.isnan(scaled)
-    names = [level.removeprefix(f"{about.name} ") for level in levels] if about.axis.has_factors else levels
-    pairs = []
-    for one, other in _compared(len(levels), about.axis.has_factors):
-        both = is_known[one] & is_known[other]
-        if not both.any():
-            continue
-        gaps = sign * _by_seed(scaled[one] - scaled[other], both)
-        worse, better = (one, other) if gaps.mean() > 0.0 else (other, one)
-        means = (_by_seed(values[worse], both).mean(), _by_seed(values[better], both).mean())
-        gap, size = abs(gaps.mean()), np.sqrt(np.mean(gaps**2)) / margin
-        pair = replace(about, worse=names[worse], better=names[better], means=means, gap=gap)
-        means_agree = sign * (means[0] - means[1]) > 0.0  # else a sentence would contradict its verdict
-        if len(gaps) > 1 and size >= 1.0:
-            error = max(gaps.std(ddof=1), LEAST_SPREAD * margin) / np.sqrt(len(gaps))
-            p = 2.0 * stdtr(len(gaps) - 1, -gap / error) if means_agree else 1.0
-            pair = replace(pair, p=p, weight=min(size, MOST_WEIGHT))
-        pairs.append(pair)
-    return pairs or [about]
-
-
-def _scaled(values: np.ndarray, column: str) -> np.ndarray:
-    return values if is_additive(column) else np.log(np.where(values > 0.0, values, np.nan))
-
-
-def _is_partial(cube: np.ndarray) -> bool:
-    return bool((np.isnan(cube).any(axis=0) & ~np.isnan(cube).all(axis=0)).any())
+def _badness(values: np.ndarray, column: str) -> np.ndarray:
+    """Return values on the scale on which they are compared, and on which more is worse."""
+    scaled = values.clip(min=LEAST_R2) if is_additive(column) else np.log(np.where(values > 0.0, values, np.nan))
+    return -scaled if column in MORE_IS_BETTER else scaled
 
 
 def _compared(count: int, has_base: bool) -> list[tuple[int, int]]:
@@ -167,9 +220,3 @@ def _compared(count: int, has_base: bool) -> list[tuple[int, int]]:
         return list(combinations(range(count), 2))
     with_last = [] if has_base else [(level, count - 1) for level in range(1, count - 1)]
     return [(0, level) for level in range(1, count)] + with_last
-
-
-def _by_seed(values: np.ndarray, is_counted: np.ndarray) -> np.ndarray:
-    """Return the means of (settings, seeds) over the settings, for the seeds that have any."""
-    has_any = is_counted.any(axis=0)
-    return np.mean(values[:, has_any], axis=0, where=is_counted[:, has_any])

@@ -8,6 +8,7 @@
 * ``run_sheets``, ``model_sheets``, ``sweep_sheets``: the shown tables of a run, of its model, and of a sweep
 * ``data_sheet``: the tables of a run's data and of its recipe
 * ``sweep_findings``, ``sweep_troubles``: the answers with which a sweep's report opens; which runs went wrong
+* ``effect_sentences``: the sentences of those answers
 * ``worst_cases``: a sweep's defences, each under its worst attack
 * ``html``, ``latex``, ``plain_text``: rendering
 

@@ -304,7 +304,7 @@ def print_study(console: Console, tables: SweepTables) -> None:
     answered = answers(tables)
     for note in [*sentences_of(answered), *sweep_notes(tables.runs)]:
         console.print(note, markup=False, highlight=False)
-    if breaks := answered[0].sheet:
+    for breaks in (answer.sheet for answer in answered if answer.sheet):
         table = Table(*breaks.headings, title=breaks.title, title_justify="left", box=SIMPLE_HEAD)
         for row in breaks.rows:  # all columns are prose, and share the width
             table.add_row(*map(Text, row))

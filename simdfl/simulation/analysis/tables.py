@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 
 from contracts_model.anchor import AnchorJob
+from simdfl.aggregation.preaggregation import PreAggregated
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.sources import SharedSequencer
 from simdfl.learning.engine.backend import device_name
@@ -251,7 +252,10 @@ def _expected_byzantine(world: World) -> int | None:
         return world.job.terms.byzantine
     traits = world.traits
     sees_all = traits.is_synchronous and not (traits.hides_updates or world.scenario.sampled_count)
-    f = getattr(world.rule, "f", None)
+    rule = world.rule
+    while isinstance(rule, PreAggregated):
+        rule = rule.then
+    f = getattr(rule, "f", None)
     return f if sees_all and traits.uses("contracts.assumed_byzantine") and isinstance(f, int) else None
 
 

@@ -103,7 +103,7 @@ def test_an_attack_on_aggregators_keeps_them(attack, form):
 
 
 def test_a_sparse_sum_grows_with_its_terms_until_it_is_dense():
-    """Towards an aggregator, each half of a ring of nine carries 1, 2, 3 and 4 terms of 68 bytes in 256."""
-    result = run("all_reduce", LARGE, over("ring"), top(64), {"peers.count": 9})
-    partitions = 2 * (68 + 136 + 204 + 256) / 256 + 8
-    assert result.summary["gradient_bytes"] == pytest.approx(partitions * 1e8 / 9, rel=1e-3)
+    """Towards an aggregator, each half of a ring of 11 carries 1 to 5 terms of 15 bytes; a dense sum has 64."""
+    result = run("all_reduce", LARGE, over("ring"), top(11), {"peers.count": 11})
+    partitions = (2 * (15 + 30 + 45 + 60 + 64) + 10 * 64) / 256
+    assert result.summary["gradient_bytes"] == pytest.approx(partitions * 1e8 / 11, rel=2e-3)

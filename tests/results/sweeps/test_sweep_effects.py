@@ -4,11 +4,12 @@ from itertools import product
 
 import numpy as np
 import pytest
-from scipy.stats import ttest_rel
+from scipy.stats import false_discovery_control, ttest_rel
 
 from simdfl.results.sweeps.design import design_of
 from simdfl.results.sweeps.effects import CLEAR, SMALL, UNCLEAR, effects
 from simdfl.results.sweeps.estimates import drawable
+from simdfl.results.sweeps.significance import _adjusted
 from tests.results.made_up_sweeps import sweep_of, verdicts
 
 PROTOCOL, UPLINK, LATENCY = "protocol.name", "network.uplink_mbps", "network.latency_ms"
@@ -78,6 +79,7 @@ def test_the_test_is_scipy_s_paired_one_on_logarithms():
         ([0.1], [0.9], UNCLEAR),
         ([0.1], [0.9, 0.91], UNCLEAR),
         ([0.9] * 3, [0.905] * 3, SMALL),
+        ([0.9] * 2, [0.912] * 2, UNCLEAR),  # two rounded figures may agree by chance
         ([0.9] * 3, [0.9, 0.9, np.nan], UNCLEAR),
     ],
 )
@@ -87,10 +89,22 @@ def test_verdicts(first, second, verdict):
 
 
 def test_a_noisy_extreme_does_not_hide_a_clear_effect():
-    seeds = {"fast": [1.3, 1.45, 1.72], "slow": [4.0, 4.1, 4.23], "attacked": [4.2, 4.6, 19.3]}
+    seeds = {"fast": [1.3, 1.45, 1.72], "slow": [4.0, 4.1, 4.23], "attacked": [4.2, 4.6, 1930]}
     tables = sweep_of(["variants.link"], {(name,): {"step_s": seeds[name]} for name in seeds})
     [effect] = effects(design_of(tables, drawable(tables)), "step_s")
     assert (effect.verdict, effect.worse, effect.better) == (CLEAR, "slow", "fast")
+
+
+def test_seeds_that_agree_by_luck_are_judged_by_the_settings_in_which_they_do_not():
+    lucky = {(0,): {"accuracy": [0.1, 0.105, 0.1]}, (1,): {"accuracy": [0.9, 0.9, 0.905]}}
+    tossed = {(2,): {"accuracy": [0.9, 0.1, 0.9]}, (3,): {"accuracy": [0.1, 0.9, 0.9]}}
+    assert verdicts(sweep_of(["k"], lucky)) == {("", "k"): CLEAR}
+    assert verdicts(sweep_of(["k"], lucky | tossed)) == {("", "k"): UNCLEAR}
+
+
+def test_p_values_are_adjusted_as_scipy_does():
+    p = np.random.default_rng(1).random(20) ** 3
+    assert _adjusted(p) == pytest.approx(false_discovery_control(p))
 
 
 def test_many_comparisons_share_the_chance_of_a_false_alarm():
@@ -117,11 +131,11 @@ def test_zipped_keys_share_their_effect(downlinks, order):
     assert verdicts(sweep_of(keys, points), "step_s") == {("", " and ".join(keys)): CLEAR}
 
 
-def test_factors_are_compared_with_the_base_and_other_axes_at_the_base():
+def test_factors_are_compared_with_the_base_and_other_axes_under_each_condition():
     step_s = {("base", "base"): (1, 1), ("loss high", "loss"): (2, 8), ("link slow", "link"): (1, 1)}
     points = {(*at, attack): {"step_s": [step_s[at][attack]] * 3} for at in step_s for attack in (0, 1)}
     found = verdicts(sweep_of(["condition", "factor", "attack"], points), "step_s")
-    assert found == {("", "loss"): CLEAR, ("", "link"): SMALL, ("", "attack"): UNCLEAR}
+    assert found == {("", "loss"): CLEAR, ("", "link"): SMALL, ("", "attack"): CLEAR}
 
 
 def test_a_diverged_regression_is_clearly_worse():
@@ -144,7 +158,6 @@ def test_a_long_axis_is_compared_with_its_ends():
         ([0.4] * 3, [0.08, 0.1, 0.145], [CLEAR, CLEAR]),  # p = 0.03 suffices once the sure test is settled
         ([0.02, -0.02, 0.02], [0.24, 0.3, 0.435], [UNCLEAR, CLEAR]),  # and beside a much narrower gap
         ([0.0] * 20, [0.001, 0.015] * 10, [SMALL, UNCLEAR]),  # sure, but on average below the margin
-        ([0.0] * 2, [0.012] * 2, [SMALL, UNCLEAR]),  # two rounded figures may agree by chance
     ],
 )
 def test_how_two_axes_share_the_level(of_a, of_b, expected):
@@ -154,6 +167,6 @@ def test_how_two_axes_share_the_level(of_a, of_b, expected):
 
 
 def test_no_gap_is_clear_whose_means_point_the_other_way():
-    step_s = {(0, 0): 100, (1, 0): 90, (0, 1): 1, (1, 1): 2}
-    tables = sweep_of(["a", "b"], {at: {"step_s": [value] * 3} for at, value in step_s.items()})
-    assert verdicts(tables, "step_s")["", "a"] == UNCLEAR
+    """Most seeds take half the time, and one takes so long that the mean is higher."""
+    tables = sweep_of(["a"], {(0,): {"step_s": [2.0] * 29 + [100.0]}, (1,): {"step_s": [1.0] * 29 + [200.0]}})
+    assert verdicts(tables, "step_s") == {("", "a"): UNCLEAR}

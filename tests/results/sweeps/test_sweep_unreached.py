@@ -9,7 +9,7 @@ from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.report import sweep_pictures as pictures
 from simdfl.results.study import Study
 from simdfl.results.text.sweep_findings import answers
-from tests.results.made_up_sweeps import picture_of, sweep_of
+from tests.results.made_up_sweeps import answer_on, picture_of, sweep_of
 
 RULE, ATTACK = KEYS = ["protocol.rule.name", "adversaries.0.name"]
 RATIO = "time_to_target_ratio"
@@ -54,7 +54,7 @@ def test_settings_that_miss_are_named_by_the_key_that_explains_them():
         for rule in ("mean", "median", "krum")
         for attack in ("alie", "ipm")
     }
-    rows = answers(sweep_of(KEYS, points))[0].sheet.rows
+    rows = answer_on(sweep_of(KEYS, points), "complete").sheet.rows
     assert [(row[0], row[-1]) for row in rows] == [("mean", "every setting"), ("median", "every setting")]
 
 

@@ -11,7 +11,7 @@ from simdfl.results.report.write import render_sweep
 from simdfl.results.study import Study
 from simdfl.results.text.sweep_findings import answers
 from simdfl.results.text.sweep_screen import print_sweep
-from tests.results.made_up_sweeps import picture_of, sweep_of
+from tests.results.made_up_sweeps import answer_on, picture_of, sweep_of
 
 LATENCY = ["network.latency_ms"]
 HIGH, LOW = {"accuracy": [0.9, 0.91, 0.92]}, {"accuracy": [0.5, 0.51, 0.52]}
@@ -42,7 +42,7 @@ def test_the_widest_clear_effect_leads_and_an_idle_axis_has_no_row():
         for ms in (1, 30)
     }
     answer = answers(sweep_of(["variants.paint", "chain.block_time_s", *LATENCY], points))[1]
-    assert "33.1 s at 30 ms against 4.1 s at 1 ms" in answer.sentence
+    assert "with block time 2 s, the time of a step is 32.1 s at 30 ms against 3.1 s at 1 ms" in answer.sentence
     assert [row[0][1] for row in answer.table] == [
         "effect of",
         "latency",
@@ -50,21 +50,21 @@ def test_the_widest_clear_effect_leads_and_an_idle_axis_has_no_row():
         "range of",
         "time of a step, s",
     ]
-    assert "paint" in answer.remarks[0]
+    assert "paint" in answer.remarks[-1]
 
 
 def test_an_axis_is_idle_only_if_it_is_for_every_protocol():
     points = {("P", 10): HIGH, ("P", 200): HIGH, ("Q", 10): HIGH, ("Q", 200): LOW}
-    answer = answers(sweep_of(["protocol.name", *LATENCY], points))[1]
-    assert "for Q, the accuracy is 51 %" in answer.sentence
+    answer = answer_on(sweep_of(["protocol.name", *LATENCY], points), "good")
+    assert "for Q, the accuracy is 51 %" in answer.remarks[0]
     assert [text for _, text, _ in answer.table[1]] == ["latency", "under 1 point", "−40 points"]
-    assert not any("latency" in remark for remark in answer.remarks)
+    assert not any("Changing latency" in remark for remark in answer.remarks)
 
 
 def test_overhead_is_the_ratio_to_the_twin_and_counts_all_bytes():
     mine = {"step_s": [6.0, 12.0], "gradient_bytes": [900.0] * 2, "assurance_bytes": [50.0] * 2}
     theirs = {"step_s": [2.0, 4.0], "gradient_bytes": [100.0] * 2, "assurance_bytes": [0.0] * 2}
-    overhead = answers(sweep_of(LATENCY, {(10,): mine}, {(10,): theirs}))[-1]
+    overhead = answer_on(sweep_of(LATENCY, {(10,): mine}, {(10,): theirs}), "overhead")
     assert "3 times the twin's" in overhead.sentence
     assert [row[1][1] for row in overhead.table[1:]] == ["3", "9.5"]
     assert "times the twin" not in said({(10,): mine})
@@ -74,7 +74,7 @@ def test_overhead_is_the_ratio_to_the_twin_and_counts_all_bytes():
 def test_a_named_twin_is_compared_and_not_pooled():
     text = said({(10,): HIGH, (200,): LOW}, {(10,): HIGH, (200,): HIGH})
     assert "for main, the accuracy is 51 %" in text
-    assert "71 % for main against 91 % for plain" in text
+    assert "With latency 200 ms, the accuracy is 51 % for main against 91 % for plain" in text
 
 
 def test_a_named_twin_is_no_second_seed():
@@ -135,7 +135,7 @@ def test_failures_are_told_by_what_their_settings_share():
 def test_removals_are_counted_by_protocol_and_include_honest_peers_of_aborted_runs():
     kept = {"byzantine": [2, 2], "byzantine_removed": [0, 0], "honest_banned": [0, 0], "honest_unseated": [0, 0]}
     harsh = kept | {"byzantine_removed": [2, 1], "honest_unseated": [0, 3], "outcome": ["completed", "aborted"]}
-    completion = answers(sweep_of(["protocol.name"], {("P",): harsh, ("Q",): kept}))[0]
+    completion = answer_on(sweep_of(["protocol.name"], {("P",): harsh, ("Q",): kept}), "complete")
     assert "P 2 of 2; Q 0 of 4" in completion.remarks[0]
     assert completion.sheet.rows[-1][:3] == ("P", "removed honest peers", "1 of 2")
 
@@ -152,10 +152,67 @@ def test_page_and_terminal_have_the_findings_in_which_names_are_text():
         assert all(sentence in " ".join(text.split()) for sentence in study.findings)
 
 
-def test_a_clear_gap_between_protocols_leads_if_no_condition_has_one():
-    noisy = {"accuracy": [0.9, 0.85, 0.92]}
-    points = {("P", 10): HIGH, ("P", 200): noisy, ("Q", 10): LOW, ("Q", 200): LOW}
-    assert "51 % for Q against 90 % for P" in answers(sweep_of(["protocol.name", *LATENCY], points))[1].sentence
+def test_the_first_sentence_compares_the_methods_even_if_a_condition_matters_more():
+    middle = {"accuracy": [0.8, 0.81, 0.82]}
+    points = {("P", 10): HIGH, ("Q", 10): middle, ("P", 200): LOW, ("Q", 200): LOW}
+    findings = Study(sweep_of(["protocol.name", *LATENCY], points)).findings
+    assert findings[0] == (
+        "With latency 10 ms, the accuracy is 81 % for Q against 91 % for P; this difference is clear. "
+        "But with latency 200 ms, it is 51 % for Q against 51 % for P."
+    )
+
+
+def test_methods_that_are_alike_are_said_to_be():
+    points = {(name, ms): own for name in "PQ" for ms, own in ((10, HIGH), (200, LOW))}
+    assert "P and Q differ by under 1 point" in Study(sweep_of(["protocol.name", *LATENCY], points)).findings[0]
+
+
+def test_many_methods_are_ranked_and_one_that_beats_the_best_elsewhere_is_named():
+    means = {("P", 10): 0.9, ("Q", 10): 0.8, ("R", 10): 0.1, ("P", 200): 0.4, ("Q", 200): 0.7, ("R", 200): 0.3}
+    points = {at: {"accuracy": [mean] * 3} for at, mean in means.items()}
+    first = Study(sweep_of(["protocol.name", *LATENCY], points)).findings[0]
+    assert "With latency 10 ms, the accuracy is 90 % for P, 80 % for Q and 10 % for R;" in first
+    assert "with latency 200 ms, the order reverses: 70 % for Q against 40 % for P." in first
+
+
+def test_settings_that_act_only_together_are_both_named_with_their_own_times():
+    points = {
+        (up, down): {"step_s": [6 if up == down == 100 else 42] * 3} for up in (5, 100) for down in (5, 100)
+    }
+    text = said(points, keys=["network.uplink_mbps", "network.downlink_mbps"])
+    for other in ("uplink", "downlink"):
+        assert f"with {other} 100 Mbit/s, the time of a step is 42 s at 5 Mbit/s against 6 s at 100" in text
+        assert f"But with {other} 5 Mbit/s, it is 42 s at 5 Mbit/s against 42 s at 100" in text
+
+
+def test_a_factor_is_the_ratio_of_the_two_means():
+    """The seeds' own factors have the geometric mean 2.5."""
+    points = {(10,): {"step_s": [1.0] * 9 + [31.0]}, (200,): {"step_s": [2.7] * 9 + [45.7]}}
+    answer = answer_on(sweep_of(LATENCY, points), "step")
+    assert "7 s at 200 ms against 4 s at 10 ms" in answer.sentence
+    assert answer.table[1][1][1] == "× 1.75"
+
+
+@pytest.mark.parametrize(("own_s", "is_the_twin"), [(30.0, True), (90.0, False)])
+def test_a_ratio_that_moves_with_the_twin_alone_says_so(own_s, is_the_twin):
+    points = {
+        (10,): {"step_s": [own_s] * 3, "step_ratio": [3] * 3},
+        (200,): {"step_s": [30] * 3, "step_ratio": [1] * 3},
+    }
+    answer = answer_on(sweep_of(LATENCY, points), "overhead")
+    assert ("from the twin: the run's own time of a step is 30 s against 30 s" in answer.sentence) == is_the_twin
+    assert ("from the twin" in answer.table[1][1][2]) == is_the_twin
+
+
+@pytest.mark.parametrize("column", ["applied_updates", "expected_byzantine"])
+def test_methods_that_meet_unequal_terms_are_named(column):
+    def text(of_q):
+        return said(
+            {("P",): HIGH | {column: [4] * 3}, ("Q",): LOW | {column: [of_q] * 3}}, keys=["protocol.name"]
+        )
+
+    assert ": 4 for P; 2 for Q." in text(2)
+    assert "not compared" not in text(4)
 
 
 def test_differing_guarantees_are_named_with_their_settings_and_a_point_has_its_weakest():
@@ -165,3 +222,8 @@ def test_differing_guarantees_are_named_with_their_settings_and_a_point_has_its_
     assert list(Study(sweep_of(LATENCY, points)).points["guarantee"]) == ["certain", "probabilistic"]
     twins = dict.fromkeys(points, HIGH | {"guarantee": ["none"] * 3})
     assert "guarantee" not in said(dict.fromkeys(points, HIGH | sure), twins)
+
+
+def test_a_gap_that_may_be_luck_asks_for_more_seeds():
+    seeds = [[0.1, 0.1, 0.1], [0.9, 0.9, 0.9], [0.9, 0.1, 0.9], [0.1, 0.9, 0.9]]
+    assert "needs more of them" in said({(ms,): {"accuracy": own} for ms, own in enumerate(seeds)})

@@ -1,0 +1,78 @@
+"""On drawn grids with known effects, findings are seldom false, quote only the table, and miss few effects."""
+
+import re
+from itertools import product
+
+import numpy as np
+import pytest
+
+from simdfl.results.sweeps.effects import CLEAR
+from simdfl.results.text.sweep_findings import QUALITY, answers
+from simdfl.support.formatting import number
+from tests.results.made_up_sweeps import sweep_of
+
+KEYS, SEEDS = ["protocol.name", "a", "b"], 3
+TEN_POINTS = 0.1
+PER_CENT = re.compile(r"(\d+(?:\.\d+)?) %")
+
+
+def truth_of(kind, protocol, a, b):
+    """Return a setting's expected accuracy, and the axes that have an effect for the protocol P."""
+    losses = {
+        "none": (0, ""),
+        "two-valued": (0, ""),
+        "additive": ((a == 1) + (b == 1), "ab"),
+        "interacting": (a == 1 and b == 1, "ab"),
+        "cancelling": (a < 2 and b < 2 and (0.5 if a == b else -0.5), "ab"),
+    }
+    loss, axes = losses[kind]
+    return 0.8 - TEN_POINTS * loss * (protocol == "P"), set(axes)
+
+
+def drawn_grid(kind, rng):
+    """Return a sweep of 2 to 24 settings, each setting's expectation, and the axes with an effect.
+
+    A run has 0.5 to 2 points of noise. Two-valued runs collapse by the toss of a coin, in all or some settings.
+    """
+    protocols, sizes = "PQ"[: rng.integers(1, 3)], (rng.integers(2, 5), rng.integers(2, 4))
+    noise, of_seed = rng.uniform(0.005, 0.02), rng.normal(0, 0.02, SEEDS)
+    unstable_b = rng.choice([0, sizes[1] - 1])
+    points, expected = {}, {}
+    for at in product(protocols, *map(range, sizes)):
+        expected[at], axes = truth_of(kind, *at)
+        values = expected[at] + of_seed + rng.normal(0, noise, SEEDS)
+        if kind == "two-valued" and at[2] >= unstable_b:
+            values, expected[at] = values - 0.7 * (rng.random(SEEDS) < 0.5), expected[at] - 0.35
+        points[at] = {"accuracy": values}
+    return sweep_of(KEYS, points), expected, axes
+
+
+def score(kind, grids):
+    """Return the shares of false findings, of grids with one, and of grids in which each true axis is named."""
+    rng, claims, false_grids, complete = np.random.default_rng(1), [], 0, 0
+    for _ in range(grids):
+        tables, expected, axes = drawn_grid(kind, rng)
+        [answer] = [one for one in answers(tables) if one.question == QUALITY]
+        text = " ".join([answer.sentence, *answer.remarks])
+        in_table = {number(100 * mean) for mean in tables.runs.groupby("point")["accuracy"].mean()}
+        assert set(PER_CENT.findall(text)) <= in_table, text
+        told = [one for effect in answer.effects for one in (effect, effect.elsewhere) if one]
+        settings = [tables.runs.iloc[list(one.runs)][KEYS].to_numpy() for one in told if one.verdict == CLEAR]
+        are_true = [expected[tuple(worse)] < expected[tuple(better)] for worse, better in settings]
+        claims += are_true
+        false_grids += not all(are_true)
+        complete += all(re.search(rf"comes from {axis}:|of {axis} is clear", text) for axis in axes)
+    return claims.count(False) / max(1, len(claims)), false_grids / grids, complete / grids
+
+
+@pytest.mark.parametrize(
+    "grids", [pytest.param(40, marks=pytest.mark.extended), pytest.param(500, marks=pytest.mark.slow)]
+)
+@pytest.mark.parametrize("kind", ["none", "two-valued", "additive", "interacting", "cancelling"])
+def test_findings_on_grids_with_known_effects(kind, grids):
+    false_findings, false_grids, found = score(kind, grids)
+    print(f"{kind}: false findings {false_findings:.1%}, grids with one {false_grids:.1%}, found {found:.1%}")
+    assert false_grids <= 0.05
+    assert found >= 0.8
+    if kind not in ("none", "two-valued"):  # without an effect, even a rare finding is false
+        assert false_findings <= 0.05

@@ -83,7 +83,20 @@ class Whole(Compression):
 
 @dataclass(frozen=True)
 class Float16(Compression):
-    """Every value in half precision: 11 significant bits, and magnitudes up to 65,504."""
+    """Every value in half precision: 11 significant bits, and magnitudes up to 65,504.
+
+    Parameters
+    ----------
+    scale : float, optional
+        Values are multiplied by it before they are rounded, and divided after, as in loss scaling. If none is
+        given and a first update exceeds 1/64 of the range, the run takes the power of two that leaves that room.
+    """
+
+    scale: float | None = None
+
+    def __post_init__(self) -> None:
+        if self.scale is not None and not 1e-12 <= self.scale <= 1e12:
+            raise UserError(f"learning.compression.params.scale: must be from 1e-12 to 1e12, got {self.scale}")
 
     def packs_sums(self) -> bool:
         """Return true: the sum needs no more precision than its terms."""
@@ -91,11 +104,13 @@ class Float16(Compression):
 
     def pack(self, values: np.ndarray) -> bytes:
         """Return two bytes a value."""
+        values = values if self.scale is None else values * np.float32(self.scale)
         return np.clip(values, -LARGEST_HALF, LARGEST_HALF).astype("<f2").tobytes()
 
     def unpack(self, content: bytes, size: int) -> np.ndarray:
         """Return the values."""
-        return np.frombuffer(content, dtype="<f2").astype(np.float32)
+        values = np.frombuffer(content, dtype="<f2").astype(np.float32)
+        return values if self.scale is None else values / np.float32(self.scale)
 
     def size_bytes(self, size: int) -> int:
         """Return two bytes a value."""

@@ -85,6 +85,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
     aggregation = aggregation_rows(world)
     totals |= add_epsilon(world, steps, peers) | dropped_figures(world, aggregation)
     summary = summarise(world, steps) | totals | quality_figures(world, final.params)
+    summary.setdefault("metrics", {"accuracy": final.accuracy})
     summary["speed_up"] = speed_up(world, fates, summary["step_s"])
     summary["net_speed_up"] = speed_up(world, fates, summary["step_s"], lost_steps(world))
     summary |= guarantee_figures(world, outcome, summary["invalid_gradients_kept"])

@@ -16,6 +16,7 @@ from typing import NamedTuple
 import numpy as np
 
 from contracts_model.merkle import merkle_root
+from simdfl.data.listed_rows import drawn_for_testing
 from simdfl.data.sparse_rows import SparseRows
 from simdfl.errors import UserError
 from simdfl.rng import is_portable
@@ -82,6 +83,10 @@ class Dataset:
         The columns of a table that make up a sample, in their order.
     drop_last : frozenset of bool
         The values of that option among the training loaders from which the samples came.
+    batch_sizes : frozenset of int
+        Their batch sizes.
+    weights : (n_train,) int array, optional
+        How often a batch draws each sample, relative to the others, if a loader's sampler says; see ``sampling``.
     """
 
     name: str
@@ -103,6 +108,8 @@ class Dataset:
     numbering: Numbering | None = field(default=None, kw_only=True)
     feature_names: tuple[str, ...] = field(default=(), kw_only=True)
     drop_last: frozenset[bool] = field(default=frozenset(), kw_only=True)
+    batch_sizes: frozenset[int] = field(default=frozenset(), kw_only=True)
+    weights: np.ndarray | None = field(default=None, kw_only=True)
 
     def __post_init__(self) -> None:
         for array in (self.x_train, self.y_train, self.x_test, self.y_test):
@@ -135,6 +142,10 @@ class Dataset:
         """Return the data set, noting that its training samples are the `rows` (n_train,) of a longer source."""
         return replace(self, trained_rows=np.bincount(rows, minlength=n_rows) > 0, shuffled_rows=rows)
 
+    def weights_of(self, population: np.ndarray | None) -> np.ndarray | None:
+        """Return the sampling weights (k,) of some training samples, or of all; None if they are drawn alike."""
+        return self.weights if self.weights is None or population is None else self.weights[population]
+
     @property
     def has_classes(self) -> bool:
         """Return whether each sample belongs to one class; a text's next token is none."""
@@ -151,14 +162,15 @@ class Dataset:
         A leaf is the sample's split (``train`` or ``test``), its label in 4 bytes little-endian and its
         canonical float32 bytes. Real-valued targets stand as ``/real`` and their canonical float32 bytes, and so
         do the labels of a sample that has several. A sparse sample has ``/sparse`` after its split, and only the
-        entries that are not zero.
+        entries that are not zero. Sampling weights are a last leaf: ``weights``, and 8 bytes for each.
         """
         return self._merkle_root
 
     @cached_property
     def _merkle_root(self) -> bytes:
         train = leaves_of(b"train", self.x_train, self.y_train)
-        return merkle_root(train + leaves_of(b"test", self.x_test, self.y_test))
+        weights = [] if self.weights is None else [b"weights" + self.weights.astype("<u8").tobytes()]
+        return merkle_root(train + leaves_of(b"test", self.x_test, self.y_test) + weights)
 
 
 def leaves_of(split: bytes, x: np.ndarray, y: np.ndarray) -> list[bytes]:
@@ -217,7 +229,8 @@ def load_digits(rng: np.random.Generator, *, test_fraction: float = 1 / 3) -> Da
     if not 0 < n_test < len(y):
         raise UserError(f"test_fraction: {test_fraction} leaves an empty split; use a number between 0 and 1")
     order = rng.permutation(len(y))
-    test, train = order[:n_test], order[n_test:]
+    test = drawn_for_testing(order, n_test)
+    train = order[~np.isin(order, test)]
     return Dataset("digits", x[train], y[train], x[test], y[test], 10).drawn_from(len(y), train)
 
 

@@ -7,10 +7,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from simdfl.data.doubts import refuse_guess
 from simdfl.data.sites import FileKey, by_site
 from simdfl.data.split_names import ROLES, TEST, words_of
 from simdfl.data.splits import HeldOut, find_splits, roles_of, written
-from simdfl.data.splitting import WHERE
+from simdfl.data.splitting import TESTED_ON_TRAINING, WHERE
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.notices import notify
@@ -48,7 +49,7 @@ def divide(
     if not isinstance(parts, Mapping):
         parts = dict(zip(("train", "test"), parts) if len(parts) == 2 and not tests else enumerate(parts))
     splits = find_splits(parts, tests)
-    _note_doubtful(splits.doubtful)
+    _refuse_doubtful(splits.doubtful)
     chosen = splits.given or _preferred(splits.held, lambda key: has_labels(parts[key]))
     used = {*splits.trained.values(), *(() if tests else (one.key for one in chosen))}
     given = set(map(written, tests))
@@ -107,7 +108,7 @@ def divide_files(files: Any, test_files: Any) -> tuple[Any, Any]:
     """Return training and test files of a format that names its users itself, so that only roles matter."""
     named = by_site(files)
     names, doubtful = roles_of(named) if named else ({}, [])
-    _note_doubtful(doubtful)
+    _refuse_doubtful(doubtful)
     held = [HeldOut(key, name) for key, name in names.items() if name.is_held_out]
     if not held:
         return files, test_files
@@ -131,20 +132,19 @@ def check_apart(trained: Sequence[NamedFile], tested: Sequence[NamedFile]) -> No
     both = known & {(file.name, file.digest) for file in tested}
     if not both:
         return
-    sentence = f"{WHERE}.params.test_file: {min(both)[0]} is among the training files too"
     if both != known:
-        raise UserError(f"{sentence}; leave it out of {WHERE}.params.file")
-    notify(f"{sentence}, so the accuracy is not that on held-out samples.", "tested_on_training", WHERE)
+        raise UserError(
+            f"{WHERE}.params.test_file: {min(both)[0]} is among the training files too; leave it out of "
+            f"{WHERE}.params.file"
+        )
+    notify(TESTED_ON_TRAINING)
 
 
-def _note_doubtful(keys: Sequence[Any]) -> None:
+def _refuse_doubtful(keys: Sequence[Any]) -> None:
     if keys:
-        notify(
-            f"{WHERE}: 'val' or 'dev' is taken for part of a site's name in "
-            f"{_named(list(map(written, keys)))}, whose rows are trained on; to hold them out, name "
-            "them just val, or as in SITE_val.",
-            "read_as_site",
-            WHERE,
+        refuse_guess(
+            f"{WHERE}: {_named(list(map(written, keys)))} may be a site or validation data; add _train to the "
+            "name or key of a site, and name validation data just val, or as in SITE_val"
         )
 
 

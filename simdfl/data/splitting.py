@@ -8,18 +8,30 @@ import numpy as np
 
 from simdfl.data.dataset import Dataset
 from simdfl.data.labels import Labels, listed
+from simdfl.data.listed_rows import drawn_for_testing
 from simdfl.errors import UserError
-from simdfl.notices import notify
+from simdfl.notices import INERT_KEY, Notice, notify
 
 WHERE = "learning.dataset"
 TEST_FRACTION = 0.2
 """Runs on files record it. Stored runs on data from a user's function do not, and rely on this value."""
+TESTED_ON_TRAINING = Notice(
+    f"{WHERE}: all test samples are trained on, so the figure accuracy is the training accuracy.",
+    "tested_on_training",
+    WHERE,
+)
 
 
 def hold_out(
-    rng: np.random.Generator, labels: Labels, users: np.ndarray | None, fraction: float | None
+    rng: np.random.Generator,
+    labels: Labels,
+    users: np.ndarray | None,
+    fraction: float | None,
+    kept: np.ndarray | None = None,
 ) -> np.ndarray:
     """Return which samples (n,) bool are drawn for testing; every class and user keeps one for training.
+
+    `kept` (n_rows,) bool says which rows of the source the samples are, if not all.
 
     Raises
     ------
@@ -36,7 +48,7 @@ def hold_out(
     for groups in (labels.y if has_one_class else None, users):
         if groups is not None:  # the last of each, so that those drawn first are rarely passed over
             is_spare[::-1][np.unique(groups[order][::-1], return_index=True)[1]] = False
-    drawn = order[is_spare][: max(1, round(fraction * len(order)))]
+    drawn = drawn_for_testing(order[is_spare], max(1, round(fraction * len(order))), kept)
     if not len(drawn):
         raise UserError(
             f"{WHERE}: none of the {len(order)} samples can be spared for testing, as each is the only one of "
@@ -48,7 +60,7 @@ def hold_out(
 def note_unused(parameter: str, why: str) -> None:
     """Say that a parameter of the data set has no effect; `why` ends the sentence."""
     key = f"{WHERE}.params.{parameter}"
-    notify(f"{key} has no effect{why}.", "unused_parameter", key)
+    notify(f"{key} has no effect{why}.", INERT_KEY, key)
 
 
 def note_own_test(fraction: float | None) -> None:

@@ -1,4 +1,4 @@
-"""Two checks of any data set, whatever has read it: test samples that were trained on, and constant inputs.
+"""Two guards of any data set, whatever has read it: test samples that are trained on, and constant inputs.
 
 Both look at a bounded number of drawn samples, the *probes*, so that large data cost little.
 """
@@ -6,13 +6,15 @@ Both look at a bounded number of drawn samples, the *probes*, so that large data
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from dataclasses import replace
 
 import numpy as np
 
 from simdfl.data.dataset import Dataset
 from simdfl.data.sparse_rows import SparseRows
-from simdfl.notices import CONSTANT_INPUTS, TEST_IN_TRAINING, Notice, as_notice
+from simdfl.data.splitting import TESTED_ON_TRAINING
+from simdfl.notices import CONSTANT_INPUTS, Notice, notify
 from simdfl.rng import Rng
 
 KEY = "learning.dataset"
@@ -31,14 +33,9 @@ LEAST_SPREAD = 0.01
 """An input varies if its range is at least this, and at least this share of its magnitude."""
 
 
-def data_notices(data: Dataset, said: Sequence[str] = ()) -> Iterator[Notice]:
-    """Yield a notice if the inputs are nearly constant, or else if the test set repeats the training set.
-
-    The second is left out if the data's reader has `said` so already.
-    """
-    rng = Rng(0).stream("data-probes")
-    x_train, x_test = _sketched(data.x_train), _sketched(data.x_test)
-    trained, tested = _probes(x_train, rng), _probes(x_test, rng)
+def data_notices(data: Dataset, said: object = ()) -> Iterator[Notice]:
+    """Yield a notice if the inputs are nearly constant."""
+    trained, tested = _both_probes(_sketched(data.x_train), _sketched(data.x_test))
     for split, probes in (("training", trained), ("test", tested)):
         if _is_nearly_constant(probes):
             yield Notice(
@@ -48,16 +45,38 @@ def data_notices(data: Dataset, said: Sequence[str] = ()) -> Iterator[Notice]:
                 KEY,
             )
             return
-    if len(tested) < 2 or any(as_notice(one).code == "tested_on_training" for one in said):
-        return
+
+
+def without_trained_samples(data: Dataset) -> Dataset:
+    """Return a data set without the test samples that occur in training, if far more do than chance explains.
+
+    If all do, the user tests on the training samples, and the data stay as they are.
+    """
+    x_train, x_test = _sketched(data.x_train), _sketched(data.x_test)
+    trained, tested = _both_probes(x_train, x_test)
+    if len(tested) < 2 or _is_nearly_constant(trained):
+        return data
     share, chance = _repeated_share_and_chance(_as_rows(x_train), trained, tested)
-    if _is_far_above(share, chance, len(tested), len(trained)):
-        yield Notice(
-            f"{KEY}: {100 * share:.0f} % of the test samples also occur in training, where chance explains "
-            f"{100 * chance:.0f} %, so the scores are too good; test on samples that are held out.",
-            TEST_IN_TRAINING,
-            KEY,
-        )
+    if not _is_far_above(share, chance, len(tested), len(trained)):
+        return data
+    fresh = np.flatnonzero(~np.isin(_hashes(_as_rows(x_test)), _hashes(_as_rows(x_train))))
+    if not len(fresh):
+        notify(TESTED_ON_TRAINING)
+        return data
+    notify(
+        f"{KEY}: the scores are those of the {len(fresh):,} test samples that do not occur in training; the "
+        f"other {len(x_test) - len(fresh):,} are left out.",
+        "held_out",
+        KEY,
+    )
+    users = data.test_users
+    users = users[fresh] if users is not None and len(users) == len(x_test) else None
+    return replace(data, x_test=data.x_test.take(fresh, axis=0), y_test=data.y_test[fresh], test_users=users)
+
+
+def _both_probes(x_train: np.ndarray, x_test: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    rng = Rng(0).stream("data-probes")
+    return _probes(x_train, rng), _probes(x_test, rng)
 
 
 def _sketched(x: np.ndarray) -> np.ndarray:

@@ -29,7 +29,7 @@ from simdfl.learning.poison import Poison, Records
 from simdfl.learning.portable.streams import PortableRng
 from simdfl.learning.privacy.local import LocalNoise
 from simdfl.learning.privacy.mechanism import CentralNoise
-from simdfl.learning.sampling import BatchSeed, batch_indices, batch_seed, stretch_seed
+from simdfl.learning.sampling import Batching, BatchSeed, batch_seed, stretch_seed
 from simdfl.learning.sizes import SizeModel
 from simdfl.rng import Rng
 from simdfl.support.canonical_bytes import canonical_values
@@ -359,7 +359,8 @@ class Training:
         return list(map(int, self._places(self.shards, peer, seed)))
 
     def _places(self, shards: Shards, peer: int, seed: bytes) -> np.ndarray:
-        return batch_indices(seed, len(shards.indices[peer]), self.engine.records)
+        held = shards.indices[peer]
+        return Batching(self.engine.records).indices(seed, len(held), self.engine.dataset.weights_of(held))
 
     @property
     def gains_by_announcing(self) -> bool:

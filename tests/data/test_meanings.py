@@ -88,7 +88,7 @@ def test_index_lists_name_the_rows_of_scikit_learns_digits():
     lists = [np.flatnonzero(source.target // 5 == peer).tolist() for peer in range(2)]
     with collecting() as notices:
         partition = index_lists(data, 2, lists=lists)
-    assert [notice.code for notice in notices] == ["listed_rows_lost"]
+    assert [notice.code for notice in notices] == ["held_out"]
     named = as_index_lists(data, partition)["params"]["lists"]
     assert sum(map(len, named)) == data.n_train
     for records, rows, given in zip(partition, named, lists):

@@ -10,11 +10,12 @@ from scipy import sparse
 from simdfl.data.dataset import leaves_of
 from simdfl.data.sparse_rows import SparseRows
 from simdfl.errors import UserError
-from simdfl.learning.data_guards import data_notices
+from simdfl.learning.data_guards import without_trained_samples
 from simdfl.learning.datasets import from_arrays
 from simdfl.learning.engine.device_rows import for_device
 from simdfl.learning.partitioning.private_shards import Shards
 from simdfl.learning.poison import EdgeCase, Relabel, Stamp
+from simdfl.notices import collecting
 
 RNG = np.random.default_rng(0)
 X = (RNG.standard_normal((60, 30)) * (RNG.random((60, 30)) < 0.2)).astype(np.float32)
@@ -65,10 +66,11 @@ def test_an_attack_has_the_same_goal_and_keeps_it_sparse(poison, monkeypatch):
     assert np.array_equal(y, dense_y)
 
 
-def test_test_rows_that_were_trained_on_are_noticed():
+def test_test_rows_that_were_trained_on_are_left_out():
     x, y = sparse.random_array((400, 500), density=0.02, rng=0, format="csr"), np.arange(400) % 2
-    assert not list(data_notices(from_arrays((x[:300], y[:300], x[300:], y[300:]))))
-    assert [one.code for one in data_notices(from_arrays((x, y, x[300:], y[300:])))] == ["test_in_training"]
+    with collecting():
+        data = without_trained_samples(from_arrays((x[:350], y[:350], x[300:], y[300:])))
+    assert np.array_equal(data.x_test[:], x[350:].toarray().astype(np.float32))
 
 
 @pytest.mark.parametrize("value", [np.nan, 1e300])

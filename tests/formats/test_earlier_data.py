@@ -19,6 +19,7 @@ from simdfl.formats.revisions import (
     NAMED_SPLITS,
     PROGRESS,
     REVISIONS,
+    RIGHT_RESULTS,
 )
 from simdfl.inputs.named_files import data_folder
 from simdfl.learning.models import logistic
@@ -63,7 +64,7 @@ def trained_text(data):
 
 
 def test_a_run_of_today_is_read_by_todays_readers():
-    assert data_reader(REVISION) is data_reader(AS_MEANT) is load_samples
+    assert data_reader(REVISION) is data_reader(RIGHT_RESULTS) is load_samples
 
 
 @pytest.mark.parametrize("revision", REVISIONS)
@@ -346,3 +347,56 @@ def test_a_bar_within_cells_was_the_separator():
     text = "x,tags,label\n" + "".join(f"{row % 3},a|b,{row % 2}\n" for row in range(40))
     then, now = around(AS_MEANT, "table", file=saved("bars.csv", text), label=-1)
     assert (then.feature_names, now.feature_names) == (("0",), ("x",))
+
+
+# ---- before RIGHT_RESULTS
+
+UNTIL_RIGHT = [FIRST, before(RIGHT_RESULTS)]
+
+
+@pytest.mark.parametrize("revision", UNTIL_RIGHT)
+def test_flattened_bytes_stayed_and_trained_samples_were_tested_on(revision):
+    x, y = np.random.default_rng(0).integers(256, size=(300, 64)), np.arange(300) % 2
+    then, now = (read(one, (x[:200], y[:200], x[100:], y[100:])) for one in (revision, REVISION))
+    assert [(data.x_train.max(), len(data.y_test)) for data in (then, now)] == [(255, 200), (1, 100)]
+
+
+@pytest.mark.parametrize("revision", UNTIL_RIGHT)
+def test_no_refusal_of_a_guess_hits_a_stored_run(revision):
+    for name, params in [
+        ("table", {"file": saved("cut.csv", table().to_csv(index=False)[:-2])}),
+        ("table", {"file": [saved(f"{site}.csv", table()) for site in ("bern", "val_gardena")]}),
+        (table(["Red", "red"]), {}),
+        (table(weight=np.resize(["1 kg", "2 kg"], 40)), {}),
+        (pd.DataFrame({"n": range(40), "label": Y % 2}), {}),
+        ((np.arange(40 * 36).reshape(40, 6, 6), Y % 2), {}),
+    ]:
+        assert read(revision, name, **params).n_train
+        with pytest.raises(UserError):
+            read(REVISION, name, **params)
+
+
+@pytest.mark.parametrize("name", ["text", "tokens"])
+@pytest.mark.parametrize(
+    ("file", "content"), [("t.txt", '{"text": "abc"}\n' * 40), ("t.json", json.dumps(["abc"] * 80))]
+)
+def test_json_under_another_ending_was_prose(name, file, content):
+    then, since = around(RIGHT_RESULTS, name, file=saved(file, content), **of_reader(name))
+    assert (trained_text(then)[:8], trained_text(since)[:8]) == (content[:8], "abc\n\nabc")
+
+
+def test_listed_rows_were_held_out_like_any_other():
+    lists = {"partition": {"name": "indices", "params": {"lists": [[0, 1], [2, 3], list(range(4, 32))]}}}
+    then, since = around(RIGHT_RESULTS, table(), lists)
+    assert not then.trained_rows[:32].all()
+    assert since.trained_rows.tolist() == [True] * 32 + [False] * 8
+
+
+def test_a_samplers_weights_were_dropped():
+    torch = pytest.importorskip("torch")
+    tools = torch.utils.data
+    sampler = tools.WeightedRandomSampler(np.arange(1, 41), 40)
+    loader = tools.DataLoader(tools.TensorDataset(torch.tensor(X), torch.tensor(Y % 2)), 4, sampler=sampler)
+    then, since = around(RIGHT_RESULTS, loader)
+    assert (then.weights, len(since.weights)) == (None, 32)
+    assert then.merkle_root() != since.merkle_root()

@@ -1,17 +1,24 @@
 """The guards find leaked test samples and constant inputs, and are silent where chance explains the data."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 
 from simdfl.data.dataset import Dataset, load_digits
 from simdfl.learning import data_guards
-from simdfl.notices import Notice
+from simdfl.notices import collecting
 
 
-def notices(x_train, x_test, said=()):
+def dataset(x_train, x_test):
     x_train, x_test = np.float32(x_train), np.float32(x_test)
-    data = Dataset("x", x_train, np.zeros(len(x_train), np.int32), x_test, np.zeros(len(x_test), np.int32), 2)
-    return list(data_guards.data_notices(data, said))
+    return Dataset("x", x_train, np.zeros(len(x_train), np.int32), x_test, np.arange(len(x_test)) % 2, 2)
+
+
+def notices(*splits):
+    with collecting() as said:
+        data = data_guards.without_trained_samples(dataset(*splits))
+    return [*said, *data_guards.data_notices(data)]
 
 
 def codes(*data):
@@ -23,32 +30,31 @@ def rng():
     return np.random.default_rng(0)
 
 
-def test_the_share_of_repeated_test_samples_is_stated(rng):
+def test_only_test_samples_that_are_not_trained_on_are_scored(rng):
     x = rng.random((1000, 50))
-    [notice] = notices(x[:800], x[750:])
-    assert notice.code == "test_in_training"
-    assert "20 % of the test samples also occur in training, where chance explains 0 %" in notice
+    given = replace(dataset(x[:801], x[750:]), test_users=np.arange(250))
+    with collecting() as said:
+        data = data_guards.without_trained_samples(given)
+    assert np.array_equal(data.x_test, np.float32(x[801:]))
+    assert np.array_equal(data.y_test, given.y_test[51:])
+    assert np.array_equal(data.test_users, np.arange(51, 250))
+    assert "the 199 test samples" in said[0]
 
 
 def test_a_leak_is_found_among_more_samples_than_are_probed_or_hashed_at_once(rng, monkeypatch):
     monkeypatch.setattr(data_guards, "PROBED_VALUES", 1000)
     x = rng.random((5000, 4))
-    assert codes(x[:4500], x[4000:]) == ["test_in_training"]
+    assert codes(x[:4500], x[4000:]) == ["held_out"]
 
 
 def test_sites_that_repeat_each_other_do_not_hide_a_leak(rng):
     x = rng.random((300, 8))
-    assert codes(np.tile(x, (4, 1)), x) == ["test_in_training"]
+    assert codes(np.tile(x, (4, 1)), x) == ["tested_on_training"]
 
 
 def test_samples_that_differ_in_one_column_are_no_repeats(rng):
     x = np.column_stack([100 * rng.random((200, 99)), np.zeros(200)])
     assert not codes(x, x + np.eye(100)[99])
-
-
-def test_a_reader_that_has_said_it_is_not_repeated(rng):
-    x = rng.random((100, 4))
-    assert not codes(x, x, [Notice("The test file is trained on.", "tested_on_training")])
 
 
 def test_data_with_few_distinct_inputs_raise_no_false_alarm(rng):
@@ -58,7 +64,7 @@ def test_data_with_few_distinct_inputs_raise_no_false_alarm(rng):
         chances = np.arange(1.0, kinds + 1) ** -rng.choice([0, 0.5, 1])
         sizes = (int(10 ** rng.uniform(0.7, 3.7)) for _ in range(2))
         splits = (rng.choice(kinds, (size, 1), p=chances / chances.sum()) for size in sizes)
-        assert "test_in_training" not in codes(*splits)
+        assert set(codes(*splits)) <= {"constant_inputs"}
 
 
 def test_a_few_duplicates_are_usual(rng):
@@ -95,4 +101,4 @@ def test_a_test_set_that_has_somewhat_more_of_the_frequent_inputs_is_no_leak(rng
 def test_a_leak_is_found_beside_one_input_that_is_frequent_everywhere(rng):
     x = rng.random((1000, 3))
     x[::10] = 0
-    assert codes(x, x[:500]) == ["test_in_training"]
+    assert codes(x[:900], x[500:]) == ["held_out"]

@@ -184,7 +184,7 @@ def test_a_node_cannot_report_weights_itself():
             report_weights(np.ones(len(updates)))
             return self.aggregate(updates)
 
-    with pytest.raises(simdfl.UserError, match="make that code the protocol.rule"):
+    with pytest.raises(simdfl.UserError, match="make that code the"):
         run(Reporting)
 
 

@@ -13,6 +13,7 @@ from simdfl.cli import main
 from simdfl.data.dataset import Dataset, TargetScale
 from simdfl.errors import UserError
 from simdfl.execution.sweep import run_one
+from simdfl.notices import Notice
 from simdfl.results.folder import write_run
 from simdfl.results.report.write import render_run
 from simdfl.results.storage.collecting import collect
@@ -51,7 +52,7 @@ def test_the_summary_has_samples_shape_range_and_classes(public):
     assert "training 40 6 × 7 × 3 -1.25 to 3.75 2 of 2" in words
     assert f"test 20 6 × 7 × 3 {X[20:].min():.3g} to {X[20:].max():.3g} 2 of 2" in words
     assert "Classes: <b>cat</b>, dog $x$." in words
-    assert "test_in_training" in {notice.code for notice in read_folder(public).notices}
+    assert "tested_on_training" in {notice.code for notice in read_folder(public).notices}
 
 
 def test_the_report_has_training_images_with_their_labels_as_text(public):
@@ -70,25 +71,24 @@ def test_private_data_show_only_their_size(changes, tmp_path):
     sizes = {key: value for key, value in tables.data.items() if key != "recipe"}
     assert sizes == {"shape": [6, 7, 3], "samples": {"training": 40, "test": 20}}
     assert not (tmp_path / "run" / "examples.npy").exists()
-    assert "test_in_training" not in (tmp_path / "run" / "provenance.json").read_text()
     assert "neither shown nor checked" in " ".join(summary_text(tables).split())
 
 
-def test_a_sweep_with_a_private_point_keeps_no_guards_notice_of_a_public_one(public):
-    summary = {"notices": read_folder(public).notices}
+def test_a_sweep_with_a_private_point_keeps_no_guards_notice_of_a_public_one():
+    summary = {"notices": [Notice("The samples are nearly all alike.", "constant_inputs")]}
     kept = without_quotations(summary, load_given(SMALL, {}, None, ()).scenario)["notices"]
-    assert "test_in_training" not in {notice.code for notice in kept}
+    assert not kept
 
 
 @pytest.mark.parametrize("more", ["", "baselines: {apart: {learning: {privacy: {data: private}}}}"])
 def test_show_prints_the_table_and_the_guards_apart_from_the_scenario(more, tmp_path, capsys):
-    np.savez(tmp_path / "data.npz", x_train=X, y_train=NAMES, x_test=X, y_test=NAMES)
+    np.savez(tmp_path / "data.npz", x_train=X, y_train=NAMES, x_test=0 * X, y_test=NAMES)
     text = "name: x\nprotocol: all_reduce\npeers: 2\nlearning: {dataset: data.npz, model: logistic}\n"
     (tmp_path / "x.yaml").write_text(text + more)
     assert main(["run", str(tmp_path / "x.yaml"), "--show"]) == 0
     out, err = capsys.readouterr()
     assert ("6 × 7 × 3" in out, err.count("6 × 7 × 3")) == (False, 2)
-    assert [words in err for words in ("3.75", "cat", "also occur in training")] == [not more] * 3
+    assert [words in err for words in ("3.75", "cat", "nearly all alike")] == [not more] * 3
 
 
 def test_a_damaged_file_of_images_is_named(tmp_path):

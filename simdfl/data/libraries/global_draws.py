@@ -21,10 +21,11 @@ Place = tuple[str | int, ...]
 
 PROBED = 32
 """Samples that are read again to see whether they are random."""
-FROZEN = (
-    f"{WHERE}: draws random numbers for its samples, as a random transform does, but each sample is drawn once "
-    "and then frozen; learning.augmentation draws anew for each batch."
+FROZEN = Notice(
+    f"{WHERE}: draws random numbers for its samples, as a random transform does, and each sample would keep its "
+    "first draw; use learning.augmentation in its place, or set params.draw_once: true if that is meant"
 )
+"""It marks what was read from a random source, and is the refusal of such training samples."""
 UNSEEDED = (
     f"{WHERE}: yields other samples each time although the generators of torch, NumPy and Python are seeded, so "
     "equal seeds may not give equal runs; let it draw from one of these, or build it anew with a seed of its own."
@@ -61,13 +62,12 @@ def read_seeded[T](read: Callable[[int | None], T], place: Place) -> tuple[T, tu
         before = _states()
         samples = read(None)
         has_drawn = _differing(before, _states())
-    frozen = Notice(FROZEN, "transform_frozen", f"{WHERE} learning.augmentation")
     first, states = _probe(read, place)
     if not are_same(first, _probe(read, place)[0]):
-        return samples, (frozen, Notice(UNSEEDED, "samples_unseeded", WHERE))
+        return samples, (FROZEN, Notice(UNSEEDED, "samples_unseeded", WHERE))
     # A source that seeds a generator for each sample leaves it in one state, whatever it was before.
     if has_drawn and has_drawn & _differing(states, _probe(read, (*place, "again"))[1]):
-        return samples, (frozen,)
+        return samples, (FROZEN,)
     return samples, ()
 
 

@@ -10,10 +10,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from dataclasses import dataclass
 from typing import Any
 
-from simdfl.data.libraries.global_draws import Place, seeded
+from simdfl.data.doubts import refuse_guess
+from simdfl.data.libraries.global_draws import FROZEN, Place, seeded
 from simdfl.data.libraries.hugging_face import read_stream, read_table, stores_tensors, yields_pil_images
 from simdfl.data.libraries.torch_samples import TOOLS, is_map_style, is_stream, read_dataset, read_loader
-from simdfl.data.libraries.yielded import READING, WHERE, Reading, is_of, is_tensor
+from simdfl.data.libraries.yielded import READING, WHERE, Reading, as_numpy, is_of, is_tensor
 from simdfl.data.split_names import ROLES, TRAIN, words_of
 from simdfl.errors import UserError
 from simdfl.notices import notify
@@ -30,6 +31,9 @@ class Batches(tuple[Any, Any]):
 
     reading = OF_TORCH
     drops_last = False
+    batch_size: int | None = None
+    weights: Any = None
+    """In what proportions (n,) its sampler draws them, unless it draws all alike."""
 
 
 class Samples:
@@ -64,30 +68,46 @@ def read_for_run(data: Any, place: Place, for_torch_module: bool) -> Any:
 
 
 def note_loaders(data: Any) -> None:
-    """Say what was frozen or left out when data were read, and what of a ``DataLoader`` has no effect."""
+    """Say what was left out when data were read, and what may differ in another reading."""
     for part in _parts_of(data):
-        if isinstance(part, Batches):
-            notify(
-                f"{WHERE}: each sample that a DataLoader can draw is read once; learning.batch_size and the "
-                "run's seed replace its batch size, order and sampling weights.",
-                "loader_read_once",
-                WHERE,
-            )
         for notice in reading_of(part).notices:
-            notify(notice)
+            if notice != FROZEN:
+                notify(notice)
+
+
+def refuse_lost_draws(data: Any, may_draw_once: bool) -> None:
+    """Refuse training samples that their source would draw anew, or weigh in a way that cannot be followed."""
+    for part in _trained_parts(data):
+        if FROZEN in reading_of(part).notices and not may_draw_once:
+            refuse_guess(FROZEN)
+        if isinstance(part, Batches) and part.weights is not None and len(part.weights) != len(part[1]):
+            refuse_guess(
+                f"{WHERE}: the DataLoader yields {len(part[1]):,} samples for the {len(part.weights):,} that its "
+                "sampler weighs; let it yield one for each, or remove the sampler"
+            )
+
+
+def training_loaders(data: Any) -> list[Batches]:
+    """Return what was read of the loaders among some data that are trained on."""
+    return [part for part in _trained_parts(data) if isinstance(part, Batches)]
 
 
 def drop_last_of(data: Any) -> frozenset[bool]:
     """Return the values of ``drop_last`` that the training loaders among some data have."""
-    if isinstance(data, Batches):
-        return frozenset({data.drops_last})
-    if not any(isinstance(part, Batches) for part in _parts_of(data)):
-        return frozenset()
-    if isinstance(data, Mapping):
-        data = [part for key, part in data.items() if {*map(ROLES.get, words_of(str(key)))} <= {TRAIN, None}]
-    elif isinstance(data, tuple) and len(data) in SPLITS:
-        data = data[:1]
-    return frozenset().union(*map(drop_last_of, data))
+    return frozenset(loader.drops_last for loader in training_loaders(data))
+
+
+def _trained_parts(data: Any) -> Iterator[Any]:
+    """Yield what was read from a library's sources, apart from test and validation data."""
+    if _is_read(data):
+        yield data
+    elif any(map(_is_read, _parts_of(data))):
+        if isinstance(data, Mapping):
+            data = [part for key, part in data.items() if {*map(ROLES.get, words_of(str(key)))} <= {TRAIN, None}]
+        elif isinstance(data, tuple) and len(data) in SPLITS:
+            data = data[:1]
+        for part in data:
+            yield from _trained_parts(part)
 
 
 def holds_tensors(data: Any) -> bool:
@@ -149,8 +169,11 @@ class SourceSearch:
     def read_source(self, data: Any, place: Place) -> Any:
         """Return the samples of a loader, a data set or an iterator, and anything else as it is."""
         if is_of(data, TOOLS, "DataLoader"):
-            pair, reading = read_loader(data, place)
+            pair, reading, weights = read_loader(data, place)
             batches = Batches(pair)
+            batches.batch_size = getattr(data.batch_sampler, "batch_size", None)
+            if weights is not None:
+                batches.weights = as_numpy(weights)
             if getattr(data.batch_sampler, "drop_last", False):  # else it stays out of the scenario's digest
                 batches.drops_last = True
             return _with_reading(batches, reading)

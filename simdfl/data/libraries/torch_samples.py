@@ -10,7 +10,7 @@ from itertools import islice
 from typing import Any
 
 from simdfl.data.libraries.global_draws import Place, are_same, read_seeded, seeded
-from simdfl.data.libraries.samplers import drawable
+from simdfl.data.libraries.samplers import drawable, weights_of
 from simdfl.data.libraries.yielded import (
     WHERE,
     Reading,
@@ -80,8 +80,10 @@ def _check_item(item: Any) -> None:
     )
 
 
-def read_loader(loader: Any, place: Place) -> tuple[tuple[Any, Any], Reading]:
+def read_loader(loader: Any, place: Place) -> tuple[tuple[Any, Any], Reading, list[float] | None]:
     """Return the samples that a ``DataLoader`` can draw and their labels, as its ``collate_fn`` makes them.
+
+    The last result has the samples' weights, unless it draws all alike.
 
     Raises
     ------
@@ -102,7 +104,9 @@ def read_loader(loader: Any, place: Place) -> tuple[tuple[Any, Any], Reading]:
     if left_out:
         sentence = f"{WHERE}: the entries {', '.join(left_out):.200} of the DataLoader's batches are left out."
         notices += (Notice(sentence, INPUT_NOTE, WHERE),)
-    return pair, Reading(notices, are_tensors=True)
+    with seeded((*place, "weights")):
+        weights = None if indices is None else weights_of(loader, indices)
+    return pair, Reading(notices, are_tensors=True), weights
 
 
 def collate_samples(loader: Any, indices: list[Any] | None, batch_size: int) -> tuple[Any, Any]:

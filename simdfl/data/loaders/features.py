@@ -17,11 +17,12 @@ from unicodedata import normalize
 import numpy as np
 import pandas as pd
 
+from simdfl.data.doubts import refuse_guess
 from simdfl.data.labels import listed
 from simdfl.data.libraries.yielded import ImageInMode, as_nested_lists
 from simdfl.data.loaders.pixels import LOSSY_FORMATS, Size, decode_images, is_image
 from simdfl.data.splitting import WHERE, note_unused
-from simdfl.data.tabular.numerals import NEVER_VALUES
+from simdfl.data.tabular.numerals import NEVER_VALUES, is_missing, is_quantity
 from simdfl.errors import UserError
 from simdfl.notices import INPUT_NOTE, Notice, notify
 from simdfl.rng import not_portable
@@ -105,13 +106,16 @@ def make_features(
             values = as_texts(column) if numbers is None else numbers
             trained = values.take(rows)
             reason = _useless(str(name), trained, name in chosen)
+            if numbers is None and name not in chosen and reason in ("", TOO_MANY_TEXTS):
+                _refuse_quantities(column, values, place)
             if reason:
                 left_out[reason].append(name)
             elif numbers is None:
                 categories = np.unique(trained[trained != ""])
                 blocks.append(values[:, None] == categories)
                 unseen = values[~blocks[-1].any(axis=1)]  # only test rows have these
-                note_near_misses(name, np.union1d(categories, unseen))
+                if name not in chosen:
+                    refuse_near_misses(name, np.union1d(categories, unseen))
                 if name not in chosen and all(re.search(r"^\W*\d", category) for category in categories):
                     example = f", such as {str(categories[0])!r:.40},"
                     sentence = f"{WHERE}: the texts in {name!r}{example} are categories."
@@ -204,16 +208,26 @@ def spelling_key(text: str) -> str:
     return text.casefold().rstrip(".").removesuffix(".0")
 
 
-def note_near_misses(name: object, values: Iterable[str]) -> None:
-    """Give a notice if two of a column's different values look like one that was typed in two ways."""
+def _refuse_quantities(column: pd.Series, texts: np.ndarray, place: Place) -> None:
+    """Refuse texts (n,) that are all numbers with units, such as ``12 kg``, and would pass for categories."""
+    known = [text for text in dict.fromkeys(texts.tolist()) if not is_missing(text)]
+    if known and not isinstance(column.dtype, pd.CategoricalDtype) and all(map(is_quantity, known)):
+        refuse_guess(
+            f"{place(int((texts == known[0]).argmax()))}: the column {column.name!r} holds texts such as "
+            f"{known[0]!r:.40}; write them as plain numbers, {OTHER_CURES}"
+        )
+
+
+def refuse_near_misses(name: object, values: Iterable[str]) -> None:
+    """Refuse two of a column's different values that look like one that was typed in two ways."""
     seen: dict[str, str] = {}
     for value in map(str, values):
         other = seen.setdefault(spelling_key(value), value)
         if other != value and len(value) > 1:
-            both = listed([other, value])
-            sentence = f"{WHERE}: in the column {name!r}, {both} count as two different values."
-            notify(Notice(sentence, INPUT_NOTE, WHERE).quoting(both, "two similar spellings"))
-            return
+            refuse_guess(
+                f"{WHERE}: the column {name!r} has both {listed([other, value])}; spell them alike, or list the "
+                "column in params.categorical if they differ"
+            )
 
 
 def as_numbers(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndarray | None:
@@ -277,8 +291,8 @@ def are_too_many(different: int, rows: int) -> bool:
 
 
 def _known(numbers: np.ndarray) -> np.ndarray:
-    is_missing = np.isnan(numbers)
-    return numbers[~is_missing] if is_missing.any() else numbers
+    lacks = np.isnan(numbers)
+    return numbers[~lacks] if lacks.any() else numbers
 
 
 def _scaled(numbers: np.ndarray, known: np.ndarray, scale: str, is_portable: bool) -> np.ndarray:

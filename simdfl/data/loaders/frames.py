@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import re
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -11,6 +12,7 @@ from typing import Any
 import pandas as pd
 
 from simdfl.data.dataset import IGNORED
+from simdfl.data.doubts import MAY_GUESS, refuse_guess
 from simdfl.data.files.packing import beginning_of, decode, unpack
 from simdfl.data.files.parquet import (
     class_names,
@@ -178,7 +180,7 @@ def read_sources(files: Sequence[NamedFile], roles: Roles, layout: Mapping[str, 
         with collecting() as notices:
             return [parse_source(file.read(), file.name, roles, layout) for file in files], notices
 
-    key = (tuple(file.found for file in files), repr((roles, layout)))
+    key = (tuple(file.found for file in files), repr((roles, layout)), MAY_GUESS.get())
     sources, notices = _parsed.get(key, read)
     for notice in notices:
         notify(notice)
@@ -256,7 +258,7 @@ def read_separated(raw: bytes, name: str, roles: Roles, layout: Mapping[str, Any
     if layout.get("header") is None and table.find(*expected) is None:
         _note_doubtful_header(table)
     if not raw.rstrip(b"\0").endswith((b"\n", b"\r")):
-        _note_cut_cell(table)
+        _refuse_cut_cell(table)
     return source_of_cells(table, roles, dict.fromkeys(_matching(table.columns, roles.user), _identifiers))
 
 
@@ -272,24 +274,36 @@ def source_of_cells(table: Table, roles: Roles, readers: Mapping[str, ColumnRead
 
 
 def _note_doubtful_header(table: Table) -> None:
-    """Say how the first row was taken if there are only texts, where a header looks like any other row."""
-    if not any(numerals.is_number(cell) for cells in table.cells for cell in cells[:SAMPLE_ROWS]):
-        taken = "the names of the columns" if table.has_header else "a sample"
-        notify(
-            f"{table.name}: the first row is taken for {taken}; {WHERE}.params.header states which it is.",
-            "header_guessed",
-            f"{WHERE}.params.header",
-        )
+    """Say how the first row was taken if there are only texts; refuse it unless most columns bear that out."""
+    if any(numerals.is_number(cell) for cells in table.cells for cell in cells[:SAMPLE_ROWS]):
+        return
+    key = f"{WHERE}.params.header"
+    if 2 * sum(votes := _votes_for_first_row(table)) <= len(votes):
+        refuse_guess(f"{key}: is missing, and the first row of {table.name} may be names or a sample; state it")
+    taken = "the names of the columns" if table.has_header else "a sample"
+    notify(f"{table.name}: the first row is taken for {taken}; {key} states which it is.", "header_guessed", key)
 
 
-def _note_cut_cell(table: Table) -> None:
-    """Give a notice if the last cell of a file without a final line end only begins one of the texts above."""
+def _votes_for_first_row(table: Table) -> list[bool]:
+    """Return of each column of categories whether it agrees: a sample's cell recurs, a name does not."""
+    votes = []
+    for name, cells in zip(table.columns, table.cells, strict=True):
+        first, *below = [name, *cells[:SAMPLE_ROWS]] if table.has_header else cells[:SAMPLE_ROWS]
+        counts = Counter(below)
+        if 2 * sum(count == 1 for count in counts.values()) < len(below):
+            votes.append((first in counts) != table.has_header)
+    return votes
+
+
+def _refuse_cut_cell(table: Table) -> None:
+    """Refuse a file without a final line end whose last cell only begins one of the texts above."""
     if not table.is_numeric(-1) and (last := table.cells[-1][-1]):
         above = set(table.cells[-1][:-1])
         if last not in above and any(cell.startswith(last) for cell in above):
-            cell = f"{last!r:.40}"
-            sentence = f"{table.name}:{table.lines[-1]}: ends with {cell}, so the file may be cut short."
-            notify(Notice(sentence, "truncated_file", WHERE).quoting(cell, "the beginning of a value"))
+            refuse_guess(
+                f"{table.name}:{table.lines[-1]}: ends with {last!r:.40}, so the file seems cut short; get it "
+                "again, or end it with a line break if it is whole"
+            )
 
 
 def cell_texts(table: Table, index: int) -> pd.Series:

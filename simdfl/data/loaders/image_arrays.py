@@ -9,10 +9,12 @@ from typing import Literal
 import numpy as np
 
 from simdfl.data.dataset import Dataset
+from simdfl.data.doubts import refuse_guess
+from simdfl.data.labels import listed
 from simdfl.data.sparse_rows import SparseRows
 from simdfl.data.splitting import WHERE
 from simdfl.errors import UserError
-from simdfl.notices import notify
+from simdfl.notices import INERT_KEY, notify
 
 MOST_CHANNELS = 4
 """An axis of up to this length can hold an image's channels, and a longer one its rows or columns."""
@@ -21,7 +23,7 @@ BRIGHT = 128
 """Whole numbers up to 255 are taken for bytes if one of them is at least this."""
 SMALL = 16
 """Whole numbers up to this are left without a remark, as masks and the 8 × 8 digits have them."""
-MIXED = "some sites or splits hold values from 0 to 1, and others far larger ones; scale all alike beforehand"
+MIXED = "hold values from 0 to 1, and the others far larger ones; scale all alike beforehand"
 
 
 @dataclass(frozen=True)
@@ -34,10 +36,13 @@ class ImageForm:
         Whether samples with three axes have their channels ``first`` or ``last``; by default as the shape shows.
     divide_by : float, optional
         What every value is divided by; by default 255 for images of bytes.
+    draw_once : bool
+        Whether training samples may come from a random source, such as a transform, and stay as first drawn.
     """
 
     channels: Literal["first", "last"] | None = None
     divide_by: float | None = None
+    draw_once: bool = False
 
     def __post_init__(self) -> None:
         if self.divide_by is not None and not 1e-30 < self.divide_by < 1e30:
@@ -55,10 +60,9 @@ def as_torch_has_them(data: Dataset, form: ImageForm) -> Dataset:
         form = replace(form, channels="first")
         if data.input_shape[2] <= MOST_CHANNELS < data.input_shape[0]:
             notify(
-                f"{WHERE}: tensors of shape {data.input_shape} reach the module as they are, and their first "
-                "axis counts as the channels; set params.channels to last to have the last axis moved to the "
-                "front, or to first.",
-                "channels_unclear",
+                f"{WHERE}: tensors of shape {data.input_shape} reach the module as they are, as in torch; "
+                "params.channels: last moves their last axis to the front.",
+                "channels_first",
                 f"{WHERE}.params.channels",
             )
     return as_images(data, form, keeps_bytes=True)
@@ -101,7 +105,7 @@ def _has_channels_first(shape: tuple[int, ...], stated: str | None, are_tensors:
     key = f"{WHERE}.params.channels"
     if len(shape) != 3:
         if stated is not None:
-            notify(f"{key} has no effect on samples of shape {shape}.", "unused_parameter", key)
+            notify(f"{key} has no effect on samples of shape {shape}.", INERT_KEY, key)
         return False
     if stated is not None:
         return stated == "first"
@@ -111,68 +115,62 @@ def _has_channels_first(shape: tuple[int, ...], stated: str | None, are_tensors:
     if are_tensors and shape[0] != shape[1] == shape[2]:
         return True
     if shape[0] != shape[1] or shape[0] == shape[2] > 1 or may_be_last:
-        notify(
-            f"{WHERE}: the shape {shape} does not show where the channels are, and they are taken to be last; "
-            "set params.channels to first or last.",
-            "channels_unclear",
-            key,
-        )
+        refuse_guess(f"{key}: is missing, and the shape {shape} does not show where they are; use first or last")
     return False
 
 
-def _has_scaled_part(data: Dataset) -> bool:
-    """Return whether the samples of a site, or the test samples, are fractions from 0 to 1."""
+def _scaled_part(data: Dataset) -> str:
+    """Return the words for the split or the sites whose samples are fractions from 0 to 1, if any are."""
 
     def are_fractions(x: np.ndarray) -> bool:
         return bool(x.size and x.min() >= 0 and x.max() <= 1 and (x != x.round()).any())
 
     if are_fractions(data.x_test):
-        return True
+        return "the test samples"
     if data.users is None:
-        return are_fractions(data.x_train)
+        return "the training samples" if are_fractions(data.x_train) else ""
     is_bright = data.x_train.reshape(len(data.x_train), -1).max(axis=1) > 1
     dark_sites = np.setdiff1d(data.users, data.users[is_bright])
-    return are_fractions(data.x_train[np.isin(data.users, dark_sites)])
+    if not are_fractions(data.x_train[np.isin(data.users, dark_sites)]):
+        return ""
+    names = [data.user_names[site] if data.user_names else int(site) for site in dark_sites]
+    return f"the samples of {listed(names)}"
 
 
 def _refuse_second_scaling(data: Dataset) -> None:
     key = f"{WHERE}.params.divide_by"
     if data.x_train.min() >= 0 and data.x_train.max() <= 1:
         raise UserError(f"{key}: the samples are from 0 to 1 already, as image files are when read; leave it out")
-    if len(data.input_shape) > 1 and _has_scaled_part(data):
-        raise UserError(f"{key}: {MIXED}")
+    if len(data.input_shape) > 1 and (scaled := _scaled_part(data)):
+        raise UserError(f"{key}: {scaled} {MIXED}")
+
+
+def is_image(shape: tuple[int, ...]) -> bool:
+    """Return whether samples of a shape can be images, with channels or without."""
+    return len(shape) == 3 or (len(shape) == 2 and min(shape) > MOST_CHANNELS)
 
 
 def _divisor(data: Dataset, keeps_bytes: bool) -> float:
-    """Return 255 for images that evidently hold bytes. Others that may be bytes get a notice."""
+    """Return 255 for images, flattened or not, that evidently hold bytes; refuse others of an unclear scale."""
     x, shape = data.x_train, data.input_shape
     if isinstance(x, SparseRows):
         return 1
     largest = float(x.max())
-    is_image = len(shape) == 3 or (len(shape) == 2 and min(shape) > MOST_CHANNELS)
     may_be_flat_image = largest == BYTE_MAX and math.prod(shape) >= 8 * 8
-    if not (is_image or may_be_flat_image) or largest <= SMALL or x.min() < 0:
+    if not (is_image(shape) or may_be_flat_image) or largest <= SMALL or x.min() < 0:
         return 1
     key = f"{WHERE}.params.divide_by"
-    if _has_scaled_part(data):
-        notify(f"{WHERE}: {MIXED}.", "mixed_scales", WHERE)
+    if scaled := _scaled_part(data):
+        refuse_guess(f"{WHERE}: {scaled} {MIXED}, or set params.divide_by to 1")
         return 1
-    if largest > BYTE_MAX:
-        notify(
-            f"{WHERE}: the samples have values up to {largest:g}, and reach the model as they are; set "
-            "params.divide_by to their full scale, such as 65535 for pixels of 16 bits, or to 1.",
-            "large_values_unscaled",
-            key,
-        )
+    if keeps_bytes:
         return 1
-    if is_image and largest >= BRIGHT and not keeps_bytes and all((row == row.round()).all() for row in x):
+    if BRIGHT <= largest <= BYTE_MAX and all((row == row.round()).all() for row in x):
         sentence = f"{WHERE}: the images hold bytes, which are divided by 255; params.divide_by: 1 keeps them."
         notify(sentence, "bytes_scaled", key)
         return BYTE_MAX
-    notify(
-        f"{WHERE}: the samples may be pixels from 0 to 255, and reach the model as they are; set "
-        "params.divide_by to 255 to scale them, or to 1.",
-        "bytes_unscaled",
-        key,
+    refuse_guess(
+        f"{key}: is missing, and the samples have values up to {largest:g}; give their full scale, such as 255 "
+        "or 65535 for pixels of 8 or 16 bits, or 1 to keep them"
     )
     return 1

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any, cast
 
 import numpy as np
@@ -114,7 +116,21 @@ def of_pairs(
             "held_out",
             WHERE,
         )
-    return dataset
+    return replace(dataset, weights=_weights(list(trained.values()), dataset))
+
+
+def _weights(parts: Sequence[Any], dataset: Dataset) -> np.ndarray | None:
+    """Return the training samples' weights (n_train,) as integers with a sum of at most 2^32, if any."""
+    given = [getattr(part, "weights", None) for part in parts]
+    given = [one if one is None or len(one) == len(part[1]) else None for one, part in zip(given, parts)]
+    if all(weights is None for weights in given):
+        return None
+    by_part = [
+        np.ones(len(part[1])) if weights is None else weights * (len(weights) / math.fsum(weights))
+        for part, weights in zip(parts, given, strict=True)
+    ]
+    joined = np.concatenate(by_part)[dataset.source_rows]
+    return np.asarray(np.ceil(joined / joined.max() * (2**32 // len(joined))), np.int64)
 
 
 def _suffix(key: Any) -> str:
@@ -149,7 +165,7 @@ def from_parts(
         kept = None if trained_rows.all() else trained_rows
         return split(name, x, labels, part >= len(parts), users, kept, user_names)
     assert rng is not None
-    is_test = hold_out(rng, labels, users, test_fraction)
+    is_test = hold_out(rng, labels, users, test_fraction, has_label)
     trained_rows[has_label] = ~is_test
     return split(name, x, labels, is_test, users, trained_rows, user_names)
 

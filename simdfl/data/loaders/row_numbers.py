@@ -8,9 +8,9 @@ from collections.abc import Collection, Sequence
 import numpy as np
 import pandas as pd
 
+from simdfl.data.doubts import refuse_guess
 from simdfl.data.labels import listed
 from simdfl.data.splitting import WHERE
-from simdfl.notices import notify
 
 FEWEST_IN_STEP = 6
 FEWEST_DENSE = 20
@@ -29,14 +29,13 @@ IDENTIFIER = re.compile(
 def row_counters(frames: Sequence[pd.DataFrame], features: Sequence[str], chosen: Collection[str]) -> list[str]:
     """Return the features to leave out: those that number the rows of each table, or of all together.
 
-    `chosen` ones stay. So do all, with a notice, if nothing else could be learned from.
+    `chosen` ones stay. A table with nothing else to learn from is refused.
     """
     counters = [name for name in features if name not in chosen and numbers_rows(frames, name)]
     if counters and len(counters) == len(features):
-        notify(
-            f"{WHERE}: there is only {listed(counters)} to learn from, which seems to number the rows.",
-            "only_row_numbers",
-            WHERE,
+        refuse_guess(
+            f"{WHERE}: there is only {listed(counters)} to learn from, which seems to number the rows; add other "
+            "columns, or list it in params.features"
         )
         return []
     return counters

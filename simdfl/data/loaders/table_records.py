@@ -27,7 +27,7 @@ from simdfl.data.loaders.features import (
     as_texts,
     holds_arrays,
     make_features,
-    note_near_misses,
+    refuse_near_misses,
     stack,
     without_masks_and_dates,
 )
@@ -115,19 +115,22 @@ def make_dataset(
         frame = frame.assign(**{str(name): frame[name] - frame[name].min() for name in durations})
     is_class_label = roles.label[0] in trained[0].class_columns
     labels = _labels(frame, roles.label, classes, place, is_portable(rng), is_class_label)
-    note_near_misses(roles.label[0], labels.names)
+    if not is_class_label and roles.label[0] not in roles.categorical:
+        refuse_near_misses(roles.label[0], labels.names)
     users, names = part if len(trained) > 1 else None, list(by_user)
     n_rows = sum(len(one.frame) for one in trained)
     if roles.user:  # apart from the test rows, whose missing users would turn long integers into floats
         of_trained = pd.concat([one[roles.user[0]] for one in frames[: len(trained)]])
         users, names = _users(of_trained[has_label[:n_rows]], place)
+        if roles.user[0] not in roles.categorical:
+            refuse_near_misses(roles.user[0], names)
     if tests and users is not None:
         owners = [_owners(one, name, roles.user, names) for one, name in zip_longest(tests, test_names)]
         users = np.concatenate([users[: np.count_nonzero(~is_test)], np.concatenate(owners)[has_label[n_rows:]]])
     if tests:
         note_own_test(test_fraction)
     else:
-        is_test = hold_out(rng, labels, users, test_fraction)
+        is_test = hold_out(rng, labels, users, test_fraction, has_label)
     columns = (
         without_masks_and_dates(frame[features], chosen) if cleaning.drops_masks_and_dates else frame[features]
     )
@@ -259,7 +262,6 @@ def _users(column: pd.Series, place: Place) -> tuple[np.ndarray, list[str]]:
             f"{place(int(lacks.argmax()))}: the column {column.name!r} does not say whose row this is; fill it in"
         )
     values, codes = np.unique(texts, return_inverse=True)
-    note_near_misses(column.name, values)
     keys = (
         column.groupby(codes).first().tolist() if column.dtype.kind in "iuf" else list(map(natural_key, values))
     )

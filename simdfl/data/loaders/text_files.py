@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import io
+import json
 from collections.abc import Iterable
 from pathlib import Path, PurePath
 
+from simdfl.data.doubts import refuse_guess
 from simdfl.data.files.documents import BREAK, FORMS, text_fields, text_of
 from simdfl.data.files.packing import beginning_of, decode, unpack
 from simdfl.data.files.parquet import is_parquet, read_parquet
@@ -24,6 +26,8 @@ WHERE = "learning.dataset.params"
 def read_texts(files: Files, fields: str | list[str] | None, folder: Path) -> dict[str, bytes]:
     """Return the text of each file by its site's name; that of records is in UTF-8.
 
+    With an empty list of `fields`, JSON in a ``.txt`` file is prose, and so is a ``.json`` file without records.
+
     Raises
     ------
     UserError
@@ -32,17 +36,18 @@ def read_texts(files: Files, fields: str | list[str] | None, folder: Path) -> di
     named = by_site(files)
     if not named:
         raise UserError(f"{WHERE}.file: lists no file; name at least one")
-    chosen = [fields] if isinstance(fields, str) else fields or []
+    chosen = [fields] if isinstance(fields, str) else fields
     return {site: _read(named_file(file, f"{WHERE}.file", folder), chosen) for site, file in named.items()}
 
 
-def _read(file: NamedFile, fields: list[str]) -> bytes:
+def _read(file: NamedFile, chosen: list[str] | None) -> bytes:
+    fields, is_prose = chosen or [], chosen == []
     name, raw = file.name, unpack(file.read(), file.name)
     endings = set(PurePath(name.lower()).suffixes)
     if is_parquet(raw):
         return _joined(enumerate(read_parquet(raw, name, lambda table: table.to_pylist()), 1), name, fields)
     is_json = holds_records(beginning_of(io.BytesIO(raw), name), name)
-    if is_json and (fields or ".txt" not in endings):
+    if is_json and not (is_prose and ".txt" in endings):
         return _joined(read_records(decode(raw, name), name), name, fields)
     if endings & {".csv", ".tsv"}:
         separator = None if b";" in raw.partition(b"\n")[0] else "\t" if ".tsv" in endings else ","
@@ -52,15 +57,25 @@ def _read(file: NamedFile, fields: list[str]) -> bytes:
         return _joined(
             zip(table.lines, (dict(zip(table.columns, row)) for row in zip(*table.cells))), name, fields
         )
-    if is_json or ".json" in endings:
-        notify(
-            f"{name} is read as prose, with its JSON syntax; save records as .jsonl, an object on each line.",
-            "json_as_prose",
-            "learning.dataset",
+    if ".json" in endings and not is_prose:
+        if not fields and (texts := _listed_texts(decode(raw, name))):
+            return _joined(enumerate(({"text": text} for text in texts), 1), name, [])
+        refuse_guess(
+            f"{name}: holds neither records nor a list of texts; save it as .jsonl, an object on each line, or "
+            f"set {WHERE}.fields to [] to train on its JSON syntax"
         )
     if fields:
         note_unused("fields", f" on {name}, which holds no records")
     return raw
+
+
+def _listed_texts(text: str) -> list[str]:
+    """Return the texts of a JSON array that holds nothing else; none for any other content."""
+    try:
+        value = json.loads(text)
+    except ValueError, RecursionError:
+        return []
+    return value if isinstance(value, list) and all(isinstance(one, str) for one in value) else []
 
 
 def _joined(records: Iterable[tuple[int, Record]], name: str, chosen: list[str]) -> bytes:

@@ -19,7 +19,7 @@ from simdfl.data.files.published_files import Checking, PublishedFile, name_data
 from simdfl.data.loaders.text_files import read_texts
 from simdfl.data.named_splits import divide
 from simdfl.data.sites import Files
-from simdfl.data.splitting import user_numbers
+from simdfl.data.splitting import note_unused, user_numbers
 from simdfl.errors import UserError
 from simdfl.notices import notify
 from simdfl.rng import is_portable, not_portable
@@ -28,6 +28,7 @@ WHERE = "learning.dataset.params"
 BYTES = 256
 Tokens = Literal["characters", "bytes"]
 
+TEST_FRACTION = 0.1
 SHAKESPEARE = PublishedFile(
     "tiny_shakespeare.txt",
     "https://raw.githubusercontent.com/karpathy/char-rnn/master/data/tinyshakespeare/input.txt",
@@ -163,13 +164,9 @@ def windows_by_site(
     trained, held = divide(parts) if len(parts) > 1 else (dict(parts), [])
     tested = {one.key: one.part for one in held}
     owners = user_numbers([one.owner for one in held] or trained, list(trained))
-    if tested:
-        notify(
-            f"{WHERE}.file: {next(iter(tested))!r} is a test text, so test_fraction has no effect.",
-            "unused_parameter",
-            f"{WHERE}.test_fraction",
-        )
-    else:
+    if tested and test_fraction != TEST_FRACTION:
+        note_unused("test_fraction", f", as {next(iter(tested))!r} is a test text")
+    if not tested:
         for site, numbers in trained.items():
             trained[site], tested[site] = np.split(numbers, [len(numbers) - round(len(numbers) * test_fraction)])
     samples: dict[str, Any] = {}
@@ -214,7 +211,7 @@ def load_text(
     tokens: Tokens = "characters",
     context: int = 64,
     stride: int | None = None,
-    test_fraction: float = 0.1,
+    test_fraction: float = TEST_FRACTION,
     n_train: int | None = None,
     n_test: int | None = None,
 ) -> Dataset:
@@ -256,7 +253,7 @@ def load_tiny_shakespeare(
     tokens: Tokens = "characters",
     context: int = 64,
     stride: int | None = None,
-    test_fraction: float = 0.1,
+    test_fraction: float = TEST_FRACTION,
     n_train: int | None = None,
     n_test: int | None = None,
     checksum: Checking = "published",
@@ -278,7 +275,7 @@ def load_python_reference(
     tokens: Tokens = "characters",
     context: int = 64,
     stride: int | None = None,
-    test_fraction: float = 0.1,
+    test_fraction: float = TEST_FRACTION,
     n_train: int | None = None,
     n_test: int | None = None,
 ) -> Dataset:

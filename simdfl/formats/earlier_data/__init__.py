@@ -15,13 +15,13 @@ from collections.abc import Callable
 from functools import partial
 
 from simdfl.data.dataset import Dataset
-from simdfl.formats.revisions import AS_MEANT, is_before
+from simdfl.formats.revisions import RIGHT_RESULTS, is_before
 from simdfl.learning.partitioning.peer_data import load_samples
 
 
 def data_reader(revision: str) -> Callable[..., Dataset]:
     """Return what stands for :func:`~simdfl.learning.partitioning.peer_data.load_samples` under a revision."""
-    if not is_before(revision, AS_MEANT):
+    if not is_before(revision, RIGHT_RESULTS):
         return load_samples
     from simdfl.formats.earlier_data.loading import load_stored_samples  # it imports pandas
 

@@ -18,7 +18,7 @@ from simdfl.learning.pretrained.tokens import load_tokens
 
 def read_text_files(run: StoredRun, params: Params) -> Dataset:
     """Return the data set ``text``. At first, a file's bytes were its text, whatever its format."""
-    given = arguments_of(load_text, params)
+    given = _with_prose(arguments_of(load_text, params))
     if not run.is_before(NAMED_SPLITS):
         return load_text(run.rng, data_folder(), **given)
     files, sites = _renamed(run, files_of(given, "file"))
@@ -32,13 +32,18 @@ def read_text_files(run: StoredRun, params: Params) -> Dataset:
 
 def read_token_files(run: StoredRun, params: Params) -> Dataset:
     """Return the data set ``tokens``. At first, records were prose, with their syntax."""
-    given = arguments_of(load_tokens, params)
+    given = _with_prose(arguments_of(load_tokens, params))
     if given["file"] is None or not run.is_before(NAMED_SPLITS):
         return load_tokens(run.rng, data_folder(), **given)
     given["file"], sites = _renamed(run, files_of(given, "file"))
     if run.is_before(AS_LIBRARIES_DO):
-        given.update(file={key: _as_prose(file) for key, file in given["file"].items()}, fields=None)
+        given.update(file={key: _as_prose(file) for key, file in given["file"].items()}, fields=[])
     return _with_sites(load_tokens(run.rng, data_folder(), **given), sites)
+
+
+def _with_prose(given: dict[str, Any]) -> dict[str, Any]:
+    """Return arguments under which JSON in a ``.txt`` file is prose, as it was before ``RIGHT_RESULTS``."""
+    return given if given["file"] is None else given | {"fields": given["fields"] or []}
 
 
 def _renamed(run: StoredRun, files: Mapping[str, NamedFile]) -> tuple[dict[str, Any], list[str]]:

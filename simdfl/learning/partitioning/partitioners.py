@@ -23,7 +23,7 @@ from simdfl.data.labels import listed, natural_key
 from simdfl.data.loaders.leaf import read_json
 from simdfl.errors import UserError
 from simdfl.learning.partitioning.private_shards import partition_dirichlet, partition_iid
-from simdfl.notices import collecting, notify
+from simdfl.notices import notify
 from simdfl.plugins.registry import bind, find, parameters_of
 
 WHERE = "learning.partition"
@@ -38,26 +38,25 @@ def dirichlet(
     rng: np.random.Generator,
     *,
     alpha: float = 0.5,
-    min_samples: int = 0,
+    min_samples: int = 1,
     capped: bool = False,
 ) -> Partition:
     """Split every class in proportions drawn from Dir(alpha): 100 is nearly IID, 0.1 very skewed.
 
-    As in Flower, a split that leaves a peer fewer than `min_samples` is drawn again, up to ten times. With
+    As in Flower, a split that leaves a peer fewer than `min_samples` is drawn again, and in the end refused.
+    With 0, a peer that has drawn nothing after 100 draws gets a single sample of the largest peer. With
     `capped`, as in NIID-Bench, a peer gets no further class once it has the mean number of samples.
     """
     if not 0 < alpha < float("inf"):
         raise UserError(f"{WHERE}.params.alpha: must be above 0 and finite, got {alpha}")
     _require_classes(labels)
-    if min_samples <= 1:
-        return partition_dirichlet(labels, n_peers, alpha, rng, capped)
-    for _ in range(1 + REDRAWS):
-        with collecting():  # a notice of peers without samples is about a draw that is dropped
-            partition = partition_dirichlet(labels, n_peers, alpha, rng, capped)
+    for _ in range(1 + REDRAWS * (min_samples > 1)):
+        partition = partition_dirichlet(labels, n_peers, alpha, rng, capped, fills=min_samples < 1)
         if min(map(len, partition)) >= min_samples:
             return partition
     raise UserError(
-        f"{WHERE}.params.min_samples: no draw gives each peer {min_samples} samples; lower it, or raise alpha"
+        f"{WHERE}.params.min_samples: no draw gives each of the {n_peers} peers at least {min_samples}; raise "
+        "alpha, use fewer peers, or lower it (with 0, a peer that draws nothing gets a single sample)"
     )
 
 
@@ -135,8 +134,7 @@ def by_user(
         holders = np.argsort(order)[holders]
     elif n_users > n_peers:
         notify(
-            f"{WHERE}: the {n_users} users are drawn to the {n_peers} peers, several to each; set peers.count "
-            f"to {n_users} for one each.",
+            f"{WHERE}: the {n_users} users are drawn to the {n_peers} peers, several to each.",
             "users_merged",
             "peers.count",
         )
@@ -153,16 +151,7 @@ def by_column(
 
 def index_lists(dataset: Dataset, n_peers: int, *, lists: Any = None, file: str | None = None) -> Partition:
     """Take the samples of each peer from `lists`, or a JSON `file` of them, as rows of the source from 0."""
-    if (lists is None) == (file is None):
-        raise UserError(f"{WHERE}.params: needs exactly one of lists and file")
-    where = f"{WHERE}.params.lists"
-    if file is not None:
-        where, lists = read_json(file, f"{WHERE}.params.file", data_folder())
-        if isinstance(lists, dict) and isinstance(lists.get("user_data"), dict):
-            raise UserError(
-                f"{where}: is a LEAF file, with samples and not their indices; give it as learning.dataset: "
-                f"{where}, with peers.count: {len(lists['user_data'])} and no partition"
-            )
+    where, lists = _given_lists(lists, file)
     places = np.full(dataset.n_train if dataset.trained_rows is None else len(dataset.trained_rows), -1)
     places[dataset.source_rows] = np.arange(dataset.n_train)
     named = [places[rows] for rows in _checked(lists, n_peers, len(places), where)]
@@ -175,10 +164,34 @@ def index_lists(dataset: Dataset, n_peers: int, *, lists: Any = None, file: str 
     if lost := sum(np.count_nonzero(records < 0) for records in named):
         notify(
             f"{WHERE}: {lost} of the listed rows are held out for testing, were not drawn, or have no label.",
-            "listed_rows_lost",
+            "held_out",
             WHERE,
         )
     return [records[records >= 0] for records in named]
+
+
+def _given_lists(lists: Any, file: str | None) -> tuple[str, Any]:
+    """Return where the lists of :func:`index_lists` stand, and these, still unchecked."""
+    if (lists is None) == (file is None):
+        raise UserError(f"{WHERE}.params: needs exactly one of lists and file")
+    if file is None:
+        return f"{WHERE}.params.lists", lists
+    where, lists = read_json(file, f"{WHERE}.params.file", data_folder())
+    if isinstance(lists, dict) and isinstance(lists.get("user_data"), dict):
+        raise UserError(
+            f"{where}: is a LEAF file, with samples and not their indices; give it as learning.dataset: "
+            f"{where}, with peers.count: {len(lists['user_data'])} and no partition"
+        )
+    return where, lists
+
+
+def listed_rows(params: Mapping[str, Any], n_peers: int) -> np.ndarray:
+    """Return all rows (k,) that the parameters of :func:`index_lists` name."""
+    try:
+        where, lists = _given_lists(params.get("lists"), params.get("file"))
+        return np.concatenate(_checked(lists, n_peers, np.iinfo(np.int32).max, where))
+    except UserError:  # the partition tells, once it knows the data
+        return np.empty(0, np.int32)
 
 
 PARTITIONS: dict[str, Callable[..., Partition]] = {

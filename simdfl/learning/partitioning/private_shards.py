@@ -22,7 +22,6 @@ import numpy as np
 from contracts_model.merkle import merkle_paths, merkle_root, verify_path
 from simdfl.data.dataset import Dataset, leaves_of
 from simdfl.errors import UserError
-from simdfl.notices import notify
 from simdfl.units import HASH_BYTES
 
 DRAWS = 100
@@ -44,7 +43,12 @@ def partition_iid(labels: np.ndarray, n_peers: int, rng: np.random.Generator) ->
 
 
 def partition_dirichlet(
-    labels: np.ndarray, n_peers: int, alpha: float, rng: np.random.Generator, capped: bool = False
+    labels: np.ndarray,
+    n_peers: int,
+    alpha: float,
+    rng: np.random.Generator,
+    capped: bool = False,
+    fills: bool = False,
 ) -> list[np.ndarray]:
     """Return the samples of each peer: every class is dealt out in proportions drawn from Dir(alpha, …, alpha).
 
@@ -57,10 +61,12 @@ def partition_dirichlet(
     rng : np.random.Generator
     capped : bool
         Whether a peer gets no further class once it has the mean number of samples.
+    fills : bool
+        Whether peers that the last draw leaves without a sample get a single one.
 
     Notes
     -----
-    The draw is repeated until every peer has a sample. After 100 draws, those without one get a single sample.
+    The draw is repeated until every peer has a sample, up to 100 times.
     """
     classes = [np.flatnonzero(labels == label) for label in np.unique(labels)]
     holders = np.empty(len(labels), dtype=np.int64)
@@ -76,13 +82,7 @@ def partition_dirichlet(
         if sizes.all():
             break
     shards = np.split(np.argsort(holders, kind="stable"), np.cumsum(sizes)[:-1])
-    if not sizes.all():
-        notify(
-            f"learning.partition: with alpha {alpha:g}, {np.count_nonzero(sizes == 0)} of {n_peers} peers drew "
-            "no sample and were given a single one; use a larger alpha or fewer peers.",
-            "empty_shards",
-            "learning.partition",
-        )
+    if fills:
         _fill_empty(shards, sizes, rng)
     return shards
 

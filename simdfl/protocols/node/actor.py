@@ -288,8 +288,8 @@ class Node(SampleCalls, ChainCalls, ValidationCalls, ABC):
         """Compute and return the aggregate (d,) of `vectors` (d,) by the scenario's ``protocol.rule``.
 
         The rule's ``f`` defaults to the most Byzantine sources that an honest peer has, and at a server to that
-        of ``parameter_server``. There, no vectors give zeros, and under central differential privacy the result
-        is the clipped and noised mean.
+        of ``parameter_server``. There, no vectors give zeros, along which :meth:`descend` makes no step, and
+        under central differential privacy the result is the clipped and noised mean.
 
         Parameters
         ----------

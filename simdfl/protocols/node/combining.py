@@ -29,6 +29,8 @@ class Combiner:
         self._sessions: dict[tuple[str, int, bool], RuleSession] = {}
         self._mixed: dict[str, np.ndarray] = {}
         self._shared: dict[str, RuleSession] = {}
+        self.had_inputs: list[bool] = []
+        """For each of a server's aggregates of updates in this step, whether any update was usable."""
 
     def among_sources(self, vectors: Mapping[int, np.ndarray], name: str) -> Life:
         """Return the aggregate (d,) of a peer's vectors; row 0 is its own, which a rule may trust."""
@@ -123,6 +125,8 @@ class Combiner:
         cohort: Sequence[int] | None = None,
     ) -> Life:
         value = np.zeros(self._job.training.n_parameters, np.float32)
+        if not name and self._peer is self._job.server:
+            self.had_inputs.append(any(is_usable(row[None])[0] for row in rows.values()))
         if rows:
             value = bounded(self._apply(session, dict(rows), n, self._root(session.rule, name), cohort))
         return (yield from self._paid(value, len(rows)))

@@ -67,7 +67,8 @@ class Passes:
             self._peer.begin_update()
         seed = self._computer.seed(number, owner)
         held = partition[owner] if partition is not None and owner < len(partition) else np.arange(data.n_train)
-        indices = held[Batching(size or self._engine.batching.size).indices(seed, len(held))]
+        batching = Batching(size or self._engine.batching.size)
+        indices = held[batching.indices(seed, len(held), data.weights_of(held))]
         x, y = read_only(data.x_train[indices]), read_only(data.y_train[indices])
         if (poison := (is_own and self._computer.poison()) or training.poisons.get(owner)) is not None:
             x, y = poison.apply(x, y, data, seed)

@@ -46,6 +46,7 @@ class NodeServer(NodePeer):
     def begin_step(self, step: int) -> None:
         """Enter a step, and let the clients that wait for a message drop what attacks might have asked for."""
         super().begin_step(step)
+        self.combiner.had_inputs.clear()
         if step < self.job.steps:
             self.rules.begin_step(step)
         idle = [client for client in self.busy.values() if client.mailbox.is_waiting]
@@ -62,12 +63,21 @@ class NodeServer(NodePeer):
             return self.rules.collect(self, topic, step, need)
         return super().collect(topic, step, need, timeout_s)
 
+    def descend(self, weights: np.ndarray, gradient: np.ndarray, is_trial: bool = False) -> np.ndarray:
+        """Return `weights` (d,) after a step of the optimiser; the aggregate of no update moves neither."""
+        if self.combiner.had_inputs[-1:] == [False] and not gradient.any():
+            self.job.used.add("learning.optimiser")
+            return np.array(weights)
+        return super().descend(weights, gradient, is_trial)
+
     def _report(self, weights: np.ndarray) -> None:
         noise = self.job.training.central_noise
         if noise is not None and self.step not in noise.steps[-1:]:
             raise self.combiner.voids_epsilon("finishes a step without calling aggregate")
         if self.step in self.job.skipped:
             self.combiner.count_unused()
+        elif self.combiner.had_inputs and not any(self.combiner.had_inputs):
+            self.job.skipped.add(self.step)
         self.job.on_shared_model(weights)
         super()._report(weights)
 

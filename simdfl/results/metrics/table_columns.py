@@ -68,7 +68,8 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column(
             "accuracy",
             "share of test samples classified correctly, 0 to 1; in gossip the mean over the evaluated honest "
-            "peers, of whom 16 are drawn if there are more; empty where not evaluated; R² in regression",
+            "peers, of whom 16 are drawn if there are more; with personal models the clients' mean on their own "
+            "distributions; empty where not evaluated; R² in regression",
             dtype="float64",
             may_be_empty=True,
         ),
@@ -79,7 +80,7 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         ),
         Column(
             "accuracy_worst",
-            "least accuracy of an evaluated honest peer, 0 to 1; empty except in gossip",
+            "least accuracy of an evaluated honest peer, 0 to 1; empty except in gossip and for personal models",
             may_be_empty=True,
         ),
         Column(

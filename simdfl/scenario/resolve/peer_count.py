@@ -17,7 +17,7 @@ from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.notices import collecting
 from simdfl.plugins.references import Reference, references_in
 from simdfl.plugins.registry import bind_rest, find, is_own, parameters_of, read_parameters
-from simdfl.scenario.keys import DATASET, PARTITION, default_at
+from simdfl.scenario.keys import DATASET, PARTITION
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.support.trees import value_at
 
@@ -73,14 +73,13 @@ def _sites(settings: dict[str, Any]) -> int:
     if way not in ("users", "column") or not isinstance(params, dict) or not (reader or is_object):
         return 0
     column = value_at(partition, ("params", "column"))
-    usual = int(default_at(("peers", "count")))  # more users than that are drawn to so many peers
     if way == "column" or params.get("user") is not None or name == "leaf":
-        return min(_users(name, params, column), usual)
+        return _users(name, params, column)
     if reader:
         return reader.count_sites(params)
     from simdfl.data.loaders.containers import count_sites
 
-    return min(count_sites(name.target, params.get("test") is not None), usual)
+    return count_sites(name.target, params.get("test") is not None)
 
 
 def _users(name: str, params: dict[str, Any], column: Any) -> int:

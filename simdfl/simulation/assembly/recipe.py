@@ -30,17 +30,25 @@ LOW_SHARE = 0.11
 
 
 def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
-    """Return the scenario with its loaders' ``drop_last`` written out, so that a manifest declares it."""
+    """Return the scenario with its loaders' batch size and ``drop_last`` written out, where it states none.
+
+    Raises
+    ------
+    UserError
+        If the loaders' batch sizes differ.
+    """
     learning, rounds = scenario.learning, scenario.learning.local_steps
-    if rounds is None or not rounds.epochs or rounds.drop_last is not None or True not in data.drop_last:
-        return scenario
-    if len(data.drop_last) > 1 and learning.batch_size != "full":
-        raise UserError(
-            f"{DROP_LAST}: only some of the training loaders drop their last batch, and all peers follow one "
-            "recipe; set it to true or false"
-        )
-    rounds = rounds.model_copy(update={"drop_last": True})
-    return scenario.model_copy(update={"learning": learning.model_copy(update={"local_steps": rounds})})
+    changes: dict[str, Any] = {}
+    if "batch_size" not in learning.model_fields_set and data.batch_sizes - {learning.batch_size}:
+        if len(data.batch_sizes) > 1:
+            raise UserError(
+                f"learning.batch_size: is missing, and the loaders have the sizes {sorted(data.batch_sizes)}; "
+                "state the one that all peers use"
+            )
+        [changes["batch_size"]] = data.batch_sizes
+    if rounds is not None and rounds.epochs and rounds.drop_last is None and True in data.drop_last:
+        changes["local_steps"] = rounds.model_copy(update={"drop_last": True})
+    return scenario.model_copy(update={"learning": learning.model_copy(update=changes)}) if changes else scenario
 
 
 def early_ends(scenario: Scenario) -> Iterator[Notice]:

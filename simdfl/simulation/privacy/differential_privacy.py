@@ -79,6 +79,12 @@ def _check(world: World) -> None:
             f"learning.model: BatchNorm's statistics come from private samples without noise, which voids {KEY}; "
             "use GroupNorm or LayerNorm"
         )
+    dp = world.scenario.learning.privacy.dp
+    if dp is not None and dp.unit == "sample" and world.training.engine.dataset.weights is not None:
+        raise UserError(
+            f"learning.dataset: its sampler weighs the samples, and {KEY} accounts for drawing all alike; remove "
+            "the sampler, and weigh the classes in learning.loss"
+        )
     check_rule(world)
     assert partition is not None
     if repeated := np.count_nonzero(np.bincount(np.concatenate(partition)) > 1):

@@ -11,6 +11,7 @@ from simdfl.plugins.registry import is_own
 from simdfl.protocols.node.job import NodeJob
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert_keys import is_changed, is_routed
+from simdfl.scenario.rates import only_averages
 from simdfl.scenario.sections.learning import privacy_needs_recomputing
 from simdfl.simulation.effects import affects, idle_behaviours
 from simdfl.simulation.setups.node_chain import EVM_KEYS, KEYS_OF_TERMS
@@ -50,6 +51,8 @@ def _unused_settings(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterat
         return Notice(f"{label or key} has no effect in this run: {job.name} never {use}.", "unused_in_run", key)
 
     for section, use in USED_THROUGH.items() if len(job.skipped) < job.steps else ():
+        if section == "learning.optimiser" and only_averages(scenario):
+            continue
         if traits.uses(section) and section not in job.used and is_changed(scenario, section):
             yield unused(section, use)
     for decision, use in ASKED_THROUGH.items():

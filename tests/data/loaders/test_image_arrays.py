@@ -49,9 +49,10 @@ def test_images_get_their_channels_last_and_their_bytes_scaled(x, codes):
 
 def test_parameters_decide_where_the_shape_and_the_values_do_not():
     bands = np.arange(8 * 5 * 6 * 6).reshape(8, 5, 6, 6) % 100
-    data, said = load(four(bands))
-    assert np.array_equal(data.x_test, bands[6:])
-    assert said.keys() == {"channels_unclear", "bytes_unscaled"}
+    with pytest.raises(UserError, match="channels: is missing"):
+        load(four(bands))
+    with pytest.raises(UserError, match="divide_by: is missing"):
+        load(four(bands), channels="first")
     data, said = load(four(bands), channels="first", divide_by=4)
     assert np.array_equal(data.x_test, bands[6:].transpose(0, 2, 3, 1) / 4)
     assert not said
@@ -60,15 +61,18 @@ def test_parameters_decide_where_the_shape_and_the_values_do_not():
     assert not said
 
 
-@pytest.mark.parametrize("x", [BYTES - 20.0, BYTES * 0.9])
-def test_negative_values_and_fractions_are_no_bytes(x):
-    assert np.allclose(load(four(x), channels="last")[0].x_train, x[:6])
+def test_negative_values_and_fractions_are_no_bytes():
+    assert np.allclose(load(four(BYTES - 20.0), channels="last")[0].x_train, BYTES[:6] - 20.0)
+    with pytest.raises(UserError, match="divide_by: is missing"):
+        load(four(BYTES * 0.9), channels="last")
 
 
-def test_rows_of_numbers_are_never_scaled():
-    data, said = load(four(BYTES.reshape(8, -1)[::-1]), channels="first")
-    assert data.x_train.max() == 255
-    assert said.keys() == {"bytes_unscaled", "unused_parameter"}
+def test_flattened_bytes_are_scaled_as_images_are():
+    rows = BYTES.reshape(8, -1)[::-1]
+    data, said = load(four(rows), channels="first")
+    assert np.allclose(data.x_train, rows[:6] / 255)
+    assert said.keys() == {"bytes_scaled", "inert_key"}
+    assert np.array_equal(load(four(rows), divide_by=1)[0].x_train, rows[:6])
     with pytest.raises(UserError, match=r"divide_by: got 0"):
         load(four(BYTES), divide_by=0)
 
@@ -76,7 +80,7 @@ def test_rows_of_numbers_are_never_scaled():
 def test_a_jax_model_of_one_s_own_gets_the_arrays_that_it_was_written_for():
     data, said = load(four(BYTES), {"learning.model": own_model})
     assert np.array_equal(data.x_train, BYTES[:6])
-    assert said.keys() == {"bytes_unscaled"}
+    assert not said
 
 
 @pytest.mark.parametrize("model", ["logistic", own_model])

@@ -98,13 +98,14 @@ def test_arrays_that_describe_the_labels_are_left_out(tmp_path, other, params):
     assert other in " ".join(said.values())
 
 
-def test_large_values_and_mixed_scales_get_their_own_advice():
-    assert "large_values_unscaled" in load((X.astype("u2") * 200, Y))[1]
-    for mixed in ({"a": (X, Y), "b": (X / 255, Y)}, (X, Y, X / 255, Y)):
-        data, said = load(mixed)
-        assert data.x_train.max() == 255
-        assert "mixed_scales" in said
-        assert "bytes_unscaled" not in said
+def test_large_values_and_mixed_scales_are_refused_unless_a_divisor_is_stated():
+    with pytest.raises(UserError, match="values up to 51000"):
+        load((X.astype("u2") * 200, Y))
+    assert load((X.astype("u2") * 200, Y), divide_by=51000)[0].x_train.max() == 1
+    for mixed, part in (({"a": (X, Y), "b": (X / 255, Y)}, "of 'b'"), ((X, Y, X / 255, Y), "test samples")):
+        with pytest.raises(UserError, match=part):
+            load(mixed)
+        assert load(mixed, divide_by=1)[0].x_train.max() == 255
         with pytest.raises(UserError, match="scale all alike"):
             load(mixed, divide_by=255)
 

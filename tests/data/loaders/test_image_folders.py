@@ -125,7 +125,7 @@ def test_a_pattern_that_matches_tables_passes_over_a_folder_of_pictures(tmp_path
 def test_a_final_slash_means_a_folder_and_its_axes_need_no_parameter(tmp_path, monkeypatch):
     monkeypatch.chdir(write_images(tmp_path, "digits/cat", "digits/dog"))
     data, said = load("digits/", channels="first")
-    assert (data.input_shape, list(said)) == ((6, 8, 3), ["unused_parameter"])
+    assert (data.input_shape, list(said)) == ((6, 8, 3), ["inert_key"])
     with pytest.raises(UserError, match="digitz/ does not exist"):
         load("digitz/")
     with pytest.raises(UserError, match="did you mean 'channels'"):

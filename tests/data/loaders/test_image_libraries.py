@@ -134,10 +134,10 @@ def test_each_data_loader_is_a_peer_with_the_samples_that_its_sampler_can_draw(t
         "chur": tools.DataLoader(tools.Subset(tensors, [1, 2, 4]), 2, shuffle=True, drop_last=True),
         "test": tools.DataLoader(tensors, sampler=tools.WeightedRandomSampler([0] * 10 + [1, 9], 1)),
     }
-    data, said = load(loaders)
+    data, _ = load(loaders)
     assert (shades(data.x_train), data.users.tolist()) == ([0, 3, 5, 1, 2, 4], [0, 0, 0, 1, 1, 1])
     assert np.array_equal(np.rint(data.x_test * 255), [picture(10), picture(11)])
-    assert "loader_read_once" in said
+    assert (data.weights, data.batch_sizes) == (None, {2})
     assert scenario_of(loaders).peers.count == 2
 
 
@@ -159,7 +159,7 @@ def test_a_random_transform_gives_one_digest_and_leaves_torch_s_generator_alone(
         names.append(scenario_of(loader).learning.dataset.name)
         assert torch.equal(state, torch.get_rng_state())
     assert names[0] == names[1]
-    assert shades(load(lambda: loader)[0].x_test)[0] >= 12
+    assert shades(load(lambda: loader, draw_once=True)[0].x_test)[0] >= 12
 
 
 def test_a_loader_of_other_batches_or_beyond_the_limit_is_refused(torch, monkeypatch):
@@ -195,7 +195,7 @@ def test_a_dataset_that_opens_files_counts_by_its_samples(torch, tmp_path):
         )
     assert names[0] == names[1]
     assert not set(names[0]) & set(names[2])
-    assert set(np.floor(load(Files())[0].x_train).flat) == {5}
+    assert set(np.floor(load(Files(), draw_once=True)[0].x_train).flat) == {5}
 
 
 def test_a_sampler_of_a_range_reads_only_that_and_triples_are_refused(torch):
@@ -219,9 +219,9 @@ def test_the_same_files_have_the_channels_of_each_stated_mode(datasets, by_path)
 
 def test_a_torch_module_gets_the_bytes_of_the_format_torch_unless_a_size_is_stated(torch, by_path):
     given, changes = by_path.with_format("torch"), {"learning.model": lambda: torch.nn.Flatten()}
-    data, said = load(given, changes)
+    data, _ = load(given, changes)
     assert np.array_equal(data.x_test[0], picture(20))
-    assert (data.class_names, "bytes_unscaled" in said) == (("z", "a"), True)
+    assert data.class_names == ("z", "a")
     resized, _ = load(given, changes, size=5)
     assert (resized.input_shape, resized.x_train.max() <= 1) == ((5, 5, 3), True)
 

@@ -147,8 +147,10 @@ def test_a_cut_file_gets_one_sentence(name):
             load(saved(name, CUT[name][:end]))
 
 
-def test_a_cut_within_the_last_cell_is_told():
-    assert "cut short" in load(saved("t.csv", CSV[:-2]))[1]
+def test_a_cut_within_the_last_cell_is_refused():
+    with pytest.raises(UserError, match=r"t\.csv:41.*cut short"):
+        load(saved("t.csv", CSV[:-2]))
+    assert "lo" in load(saved("t.csv", CSV[:-2] + "\n"))[0].class_names
     assert load(saved("t.csv", CSV[:-1]))[1] == ""
     with pytest.raises(UserError, match="cut short"):
         load(saved("t.csv", CSV.replace("low", "é").encode()[:-2]))
@@ -215,7 +217,7 @@ def test_a_test_file_may_spell_labels_and_categories_otherwise(respell):
 
 def test_spellings_that_one_table_tells_apart_stay_different():
     table = TABLE.assign(label=["Aa", "aa"] * 20)
-    assert load(table, test=table)[0].class_names == ("Aa", "aa")
+    assert load(table, test=table, categorical="label")[0].class_names == ("Aa", "aa")
 
 
 def test_test_labels_that_are_never_trained_on_are_told():

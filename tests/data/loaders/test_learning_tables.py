@@ -86,10 +86,11 @@ def test_texts_are_one_hot_and_names_are_left_out():
     assert load(WINE, categorical="sugar")[0].input_shape == (8,)
 
 
-def test_one_value_typed_in_two_ways_is_joined_or_noticed():
-    data, said = load(WINE.assign(target=np.array(["ros\u00e9", "rose\u0301", "red", "Red"])[ROWS % 4]))
-    assert data.class_names == ("Red", "red", "ros\u00e9")
-    assert "'Red', 'red'" in said
+def test_one_value_typed_in_two_ways_is_joined_or_refused():
+    wine = WINE.assign(target=np.array(["ros\u00e9", "rose\u0301", "red", "Red"])[ROWS % 4])
+    with pytest.raises(UserError, match="'Red', 'red'"):
+        load(wine)
+    assert load(wine[wine.target != "Red"])[0].class_names == ("red", "ros\u00e9")
 
 
 def test_numbered_labels_with_gaps_are_renumbered_in_their_order():
@@ -128,7 +129,7 @@ def test_hugging_face_splits_images_and_class_names():
 
     def png(grey):
         file = io.BytesIO()
-        Image.new("L", (3, 2), int(grey)).save(file, "png")
+        Image.new("L", (6, 5), int(grey)).save(file, "png")
         return {"bytes": file.getvalue(), "path": None}
 
     kinds = {"image": datasets.Image(), "kind": datasets.ClassLabel(names=["dog", "cat"])}
@@ -139,7 +140,7 @@ def test_hugging_face_splits_images_and_class_names():
 
     splits = datasets.DatasetDict(train=make([0, 1, 1, 0]), test=make([-1, -1]), validation=make([1]))
     data, said = load(splits)
-    assert (data.class_names, data.y_test.tolist(), data.input_shape) == (("dog", "cat"), [1], (2, 3, 1))
+    assert (data.class_names, data.y_test.tolist(), data.input_shape) == (("dog", "cat"), [1], (5, 6, 1))
     np.testing.assert_allclose(data.x_train[:, 0, 0, 0], [0.2, 0.4, 0.4, 0.2])
     assert "left out 'test'" in said
     assert load(splits["train"].select([0, 1, 2]))[0].n_train == 2

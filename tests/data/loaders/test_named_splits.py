@@ -88,7 +88,7 @@ def test_each_site_is_tested_on_its_own_file_in_one_list_or_in_two(layout):
     [
         ("latest contest valencia strain", "latest contest valencia strain", {}),
         ("dev1 dev2", "dev1 dev2", {}),
-        ("dev1 dev2 test", "dev1 dev2", {"test": ""}),
+        ("dev1_train dev2_train test", "dev1_train dev2_train", {"test": ""}),
         ("sales training legal", "sales training legal", {}),
         ("blood_test_a blood_test_b test", "blood_test_a blood_test_b", {"test": ""}),
         ("bern chur val_bern", "bern chur", {"val_bern": "bern"}),
@@ -130,15 +130,18 @@ def test_an_ambiguous_set_is_refused_with_the_file_that_makes_it_so(files, cause
 
 @pytest.mark.parametrize("layout", ["{}.csv", "sites/{}.csv", "{}/data.csv"])
 @pytest.mark.parametrize("site", ["val_gardena", "Val-d'Or", "dev_team", "dev3"])
-def test_a_name_that_begins_with_val_or_dev_and_fits_no_other_site_is_a_site_with_a_notice(site, layout):
-    trained, owners, said = roles([layout.format("bern"), layout.format(site)])
-    assert (list(trained), owners) == (["bern", site], {})
-    assert site in said["read_as_site"]
+def test_a_name_that_begins_with_val_or_dev_and_fits_no_other_site_must_say_what_it_is(site, layout):
+    with pytest.raises(UserError, match=f"{site}.* may be a site or validation data"):
+        roles([layout.format("bern"), layout.format(site)])
+    files = [layout.format("bern"), layout.format(f"{site}_train")]
+    trained, owners, _ = roles(files)
+    assert (list(trained.values()), owners) == (files, {})
 
 
 def test_a_mapping_names_a_site_whose_file_looks_held_out():
-    files = {"Bern": "bern.csv", "Val Gardena": "val_gardena.csv"}
+    files = {"Bern": "bern.csv", "Gardena": "val_gardena.csv"}
     assert roles(files)[:2] == (files, {})
+    files = {"Bern train": "bern.csv", "Val Gardena train": "val_gardena.csv"}
     assert roles(files, {"Bern": "1.csv", "Val Gardena": "2.csv"})[1] == {"1.csv": "Bern", "2.csv": "Val Gardena"}
 
 

@@ -1,9 +1,10 @@
-"""Data sets that draw random numbers: each part has its own draws, these repeat, and a notice tells."""
+"""Data sets that draw random numbers: each part has its own draws, which repeat, and must be asked for."""
 
 # ruff: noqa: NPY002
 
 import random
 from collections import deque
+from functools import partial
 
 import numpy as np
 import pytest
@@ -13,12 +14,15 @@ from simdfl.errors import UserError
 from simdfl.learning.datasets import load_dataset
 from simdfl.notices import collecting
 from simdfl.rng import Rng
-from tests.data.loaders.image_files import load, scenario_of
+from tests.data.loaders.image_files import load as load_as_given
+from tests.data.loaders.image_files import scenario_of
 
 pytestmark = pytest.mark.extended
 torch = pytest.importorskip("torch")
 datasets = pytest.importorskip("datasets")
 tools = torch.utils.data
+
+load = partial(load_as_given, draw_once=True)
 
 DRAWS = {
     "torch": lambda index: torch.rand(()).item(),
@@ -79,27 +83,29 @@ def draws_of(data):
 
 @pytest.mark.parametrize("library", DRAWS)
 @pytest.mark.parametrize("form", FORMS)
-def test_parts_have_their_own_draws_which_repeat_and_get_a_notice(form, library):
+def test_parts_have_their_own_draws_which_repeat_and_must_be_asked_for(form, library):
     source = FORMS[form](DRAWS[library])
     given = {"bern": {"train": source, "test": source}, "chur": {"train": source, "test": source}}
     data, said = load(given)
     assert len(set(draws_of(data))) == 32
-    assert "learning.augmentation" in said["transform_frozen"]
+    with pytest.raises(UserError, match=r"learning\.augmentation"):
+        load_as_given(given)
     assert "samples_unseeded" not in said
     DRAWS[library](0)
     assert draws_of(load(given)[0]) == draws_of(data)
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_fixed_samples_get_no_notice_and_a_generator_of_their_own_gets_two(form):
-    assert not {"transform_frozen", "samples_unseeded"} & set(load(FORMS[form](float))[1])
+def test_fixed_samples_get_no_notice_and_a_generator_of_their_own_gets_one(form):
+    assert "samples_unseeded" not in load_as_given(FORMS[form](float))[1]
     own = np.random.default_rng(0)
-    assert {"transform_frozen", "samples_unseeded"} <= set(load(FORMS[form](lambda index: own.random()))[1])
+    assert "samples_unseeded" in load(FORMS[form](lambda index: own.random()))[1]
 
 
 def test_a_seed_for_each_sample_is_no_random_transform_but_a_rare_draw_is():
-    assert "transform_frozen" not in load(Drawing(lambda index: np.random.seed(index) or np.random.rand()))[1]
-    assert "transform_frozen" in load(Drawing(lambda index: index == 90 and random.random(), 99))[1]
+    assert load_as_given(Drawing(lambda index: np.random.seed(index) or np.random.rand()))[0].n_train == 6
+    with pytest.raises(UserError, match="draw_once"):
+        load_as_given(Drawing(lambda index: index == 90 and random.random(), 99))
 
 
 def test_the_generators_differ_and_are_left_as_the_user_had_them():
@@ -116,16 +122,17 @@ def test_sites_in_any_container_have_their_own_draws(container):
 
 
 @pytest.mark.parametrize("form", ["Dataset", "loader", "with_transform"])
-def test_a_test_set_among_the_parameters_has_its_own_draws_and_notice(form):
+def test_a_test_set_among_the_parameters_has_its_own_draws_which_need_no_parameter(form):
     source = FORMS[form](DRAWS["torch"])
     for data, _ in (load(source, test=source), load({"name": source, "params": {"test": source}})):
         assert len(set(draws_of(data))) == 16
-    assert "transform_frozen" in load(FORMS[form](float), test=source)[1]
+    for data in (load_as_given(FORMS[form](float), test=source), load_as_given((FORMS[form](float), source))):
+        assert len(set(data[0].x_test[:, 0])) == 8
 
 
 def of_function(function, seed=1):
     with collecting():
-        return load_dataset(function, {}, Rng(seed).stream("dataset"))
+        return load_dataset(function, {"draw_once": True}, Rng(seed).stream("dataset"))
 
 
 @pytest.mark.parametrize(
@@ -166,9 +173,10 @@ def test_a_sampler_that_balances_classes_loses_no_sample():
         def __iter__(self):
             return iter(torch.multinomial(1 / labels.long().bincount()[labels.long()], 2000, True))
 
-    data, said = load(tools.DataLoader(Drawing(float, 2001), 32, sampler=Balancing()))
+    data, _ = load_as_given(tools.DataLoader(Drawing(float, 2001), 32, sampler=Balancing()))
     assert sorted(draws_of(data)) == list(range(2000))
-    assert "transform_frozen" not in said
+    is_rare = data.x_train[:, 0] < 100
+    assert data.weights[is_rare].mean() / data.weights[~is_rare].mean() == pytest.approx(19, rel=0.03)
 
 
 @pytest.mark.parametrize(
@@ -218,7 +226,7 @@ def test_a_subclass_of_the_loader_is_read_through_its_own_iteration(form, epochs
     loader = Shifting(form(float), 3, shuffle=form is Drawing, drop_last=True)
     data, said = load(loader)
     assert sorted(draws_of(data)) == list(range(100, 108))
-    assert "transform_frozen" not in said
+    assert "samples_unseeded" not in said
     assert loader.drop_last
 
 
@@ -237,4 +245,4 @@ def test_a_module_gets_images_on_one_scale_if_only_one_split_has_the_format_torc
 def test_a_module_that_gets_tensors_with_their_channels_last_is_told_the_cure(shape, stated):
     pair = torch.zeros(8, *shape), torch.arange(8) % 2
     _, said = load(pair, {"learning.model": torch.nn.Flatten()}, channels=stated)
-    assert ("channels_unclear" in said) == (shape[0] == 6 and stated is None)
+    assert ("channels_first" in said) == (shape[0] == 6 and stated is None)

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 
 from simdfl.data.readers import READERS
+from simdfl.errors import UserError
 from simdfl.learning.datasets import DATASETS
 from simdfl.plugins.registry import parameters_of
 from simdfl.scenario.load import loads
@@ -69,11 +70,11 @@ def test_a_record_promises_only_what_its_function_takes(name):
     assert promised == ("classes" in taken, "user" in taken, "scale_target" in taken)
 
 
-def test_a_misspelt_value_gets_a_notice_also_if_only_a_test_row_has_it(tmp_path):
+def test_a_misspelt_value_is_refused_also_if_only_a_test_row_has_it(tmp_path):
     (tmp_path / "train.csv").write_text("town,label\n" + "Bern,0\nChur,1\n" * 4)
     (tmp_path / "test.csv").write_text("town,label\nBern,0\nBERN,0\nChur,1\n")
-    _, said = load(str(tmp_path / "*.csv"))
-    assert "'BERN'" in " ".join(said.values())
+    with pytest.raises(UserError, match="'BERN'"):
+        load(str(tmp_path / "*.csv"))
 
 
 @pytest.mark.parametrize("form", ["dataset", "name", "override", "baseline"])

@@ -5,7 +5,6 @@ import pytest
 from simdfl.data.loaders.frames import Roles, read_separated
 from simdfl.errors import UserError
 from simdfl.formats.earlier_data.tables import _read_separated
-from simdfl.notices import collecting
 
 ROLES = Roles.of(None, None, None, None, None)
 
@@ -57,8 +56,10 @@ def test_the_separator_is_found_although_the_sample_ends_within_a_cell():
 
 
 def test_a_numbered_label_names_the_cure_for_a_missing_header():
-    with collecting():
-        source = read_separated(b"ham\tOk\nspam\tWin a prize\nham\tSee you\n", "a.tsv", ROLES, {})
+    rows = b"ham\tOk\nspam\tWin a prize\nham\tSee you\n"
+    with pytest.raises(UserError, match="header: is missing"):
+        read_separated(rows, "a.tsv", ROLES, {})
+    source = read_separated(rows, "a.tsv", ROLES, {"header": True})
     with pytest.raises(UserError, match=r"params\.header: false"):
         source.column("0", "label")
 

@@ -43,12 +43,13 @@ def test_a_small_alpha_is_skewed_and_a_large_one_even():
 
 
 @pytest.mark.parametrize("n", [40, 700])
-def test_peers_that_draw_nothing_get_one_record_and_a_notice(n):
-    shards, said = split("dirichlet", n, alpha=0.001)
+def test_peers_that_draw_nothing_are_refused_or_get_one_record_on_request(n):
+    with pytest.raises(UserError, match="no draw gives each"):
+        split("dirichlet", n, alpha=0.001)
+    shards, _ = split("dirichlet", n, alpha=0.001, min_samples=0)
     assert min(map(len, shards)) == 1
     assert sum(map(len, shards)) == max(600, n)
     assert len(np.unique(np.concatenate(shards))) == 600
-    assert "alpha" in said[0]
 
 
 @pytest.mark.parametrize("per_peer", [1, 2, 3])

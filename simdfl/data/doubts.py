@@ -1,0 +1,27 @@
+"""Where data can be read in two ways, and the wrong one would spoil a run, a reader refuses to guess."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+from simdfl.errors import UserError
+
+MAY_GUESS: ContextVar[bool] = ContextVar("may guess", default=False)
+
+
+def refuse_guess(sentence: str) -> None:
+    """Raise a :class:`UserError` that says how to state what is meant; within :func:`guessing`, just return."""
+    if not MAY_GUESS.get():
+        raise UserError(sentence)
+
+
+@contextmanager
+def guessing() -> Iterator[None]:
+    """Let readers go on with their guess, for data on which a run has been made already."""
+    token = MAY_GUESS.set(True)
+    try:
+        yield
+    finally:
+        MAY_GUESS.reset(token)

@@ -93,6 +93,7 @@ def find_splits(keys: Collection[Any], test_keys: Collection[Any] = ()) -> Split
     is_paired = len(trained) > 1 and any(one.site is not None for one in (*held, *given))
     called = sites.names() if is_paired else {key: str(key) if isinstance(key, str) else key for key in trained}
     held, given = ([replace(one, site=called.get(one.site)) for one in some] for some in (held, given))
+    doubtful = [key for key in doubtful if key not in test_keys]  # what has test data of its own is a site
     return Splits({called[key]: key for key in trained}, held, given, doubtful)
 
 

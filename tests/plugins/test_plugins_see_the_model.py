@@ -13,7 +13,7 @@ from simdfl.learning.optimisation.compression import Compression
 from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.node import Node
 from simdfl.testing import check_adversary
-from tests.support.nodes import BASE, PlainFedAvg, codes, run, world_of
+from tests.support.nodes import BASE, PlainFedAvg, run, world_of
 
 SHAPES, D, RATE = ((20, 4), (4,)), 84, 0.7
 SEEN = []
@@ -309,14 +309,19 @@ def test_shapes_that_the_scenario_gives_stay():
     ]
 
 
-def test_a_size_that_ignores_the_nominal_model_is_noticed():
+def test_a_size_that_ignores_the_nominal_model_is_refused():
     class Fixed(CosineTopK):
         def size_bytes(self, size):
             return 48
 
-    for kind, nominal, is_noticed in ((Fixed, 10**6, True), (Fixed, None, False), (CosineTopK, 10**6, False)):
+    def ran(kind, nominal):
         changes = {"learning.compression": {"name": kind}, "learning.nominal_parameters": nominal}
-        assert ("fixed_message_size" in codes(run("parameter_server", changes))) == is_noticed
+        return run("parameter_server", changes).completed
+
+    assert ran(Fixed, None)
+    assert ran(CosineTopK, 10**6)
+    with pytest.raises(simdfl.UserError, match="let it grow"):
+        ran(Fixed, 10**6)
 
 
 @pytest.mark.parametrize(

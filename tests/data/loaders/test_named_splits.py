@@ -141,7 +141,7 @@ def test_a_name_that_begins_with_val_or_dev_and_fits_no_other_site_must_say_what
 def test_a_mapping_names_a_site_whose_file_looks_held_out():
     files = {"Bern": "bern.csv", "Gardena": "val_gardena.csv"}
     assert roles(files)[:2] == (files, {})
-    files = {"Bern train": "bern.csv", "Val Gardena train": "val_gardena.csv"}
+    files = {"Bern": "bern.csv", "Val Gardena": "val_gardena.csv"}
     assert roles(files, {"Bern": "1.csv", "Val Gardena": "2.csv"})[1] == {"1.csv": "Bern", "2.csv": "Val Gardena"}
 
 

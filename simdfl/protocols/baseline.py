@@ -133,8 +133,9 @@ class BaselinePeer(Peer):
         self.show_gradient(step, gradient)
         return gradient
 
-    def finish(self, step: int, aggregate: np.ndarray, aggregate_digest: bytes) -> None:
-        """Apply the aggregate (d,)."""
-        self.state = self.job.training.update(self.state, aggregate, aggregate_digest)
-        self.inbox.forget(("PART", "VALUE", "GRADIENT", "MODEL"), step)
+    def finish(self, step: int, state: ModelState) -> None:
+        """End a step with this state."""
+        self.state = state
+        self.inbox.forget(("PART", "GRADIENT", "MODEL"), step)
+        self.inbox.forget(("VALUE",), step - 1)  # a peer that has waited out two deadlines may ask for one
         self.job.trace(self.env.now, StepFinished(step, self.index, self.state.digest))

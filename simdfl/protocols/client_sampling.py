@@ -110,7 +110,7 @@ class SamplingServer(ParameterServer):
         """Return the aggregate (d,) as it is: only weights travel."""
         return aggregate
 
-    def _send(self, step: int, content: tuple[np.ndarray, bytes]) -> None:
+    def _send(self, step: int, content: tuple[np.ndarray, bytes] | None) -> None:
         """End the step, and send the weights to the next one's cohort."""
         job, host = self._job, self._network.host
         job.trace(self.env.now, StepFinished(step, host, self.state.digest))

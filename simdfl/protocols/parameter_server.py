@@ -20,6 +20,9 @@ from simdfl.protocols.baseline import BaselineJob, BaselinePeer
 from simdfl.protocols.server_rules import ServerRules
 from simdfl.support.canonical_bytes import canonical_float32
 
+SKIP_BYTES = 8
+"""Of the message that a step is skipped: its number."""
+
 
 class ServerPeer(BaselinePeer):
     """A peer that sends its gradient to the server and takes the aggregate from it."""
@@ -32,8 +35,8 @@ class ServerPeer(BaselinePeer):
             if self.index in self.job.contributors(step):
                 yield from self.upload(step)
             got = yield self.inbox.collect("MODEL", step, 1)
-            aggregate, aggregate_digest = got.messages[self.network.host].content
-            self.finish(step, aggregate, aggregate_digest)
+            content = got.messages[self.network.host].content
+            self.finish(step, self.state if content is None else self.job.training.update(self.state, *content))
 
     def upload(self, step: int) -> Life:
         """Compute the update of a step, and send it to the server."""
@@ -64,6 +67,8 @@ class ParameterServer(Actor):
         self.rules = ServerRules(job.wait_s, job.wait_s)
         self.has_clients: Callable[[int], bool] = lambda step: True
         """Whether an honest client is left for a step."""
+        self.skipped: set[int] = set()
+        """The steps without any usable update, in which the optimiser rests."""
         self.state = job.training.genesis
         self._session = job.session(job.n_peers, job.training.layers)
         self._session.stack = RowBuffer().stack
@@ -90,15 +95,19 @@ class ParameterServer(Actor):
         if noise is not None:
             aggregate = bounded(noise.mean(step, (arrived[peer] for peer in sorted(arrived))))
             self._job.training.show_mean(step, sorted(arrived), aggregate)
-        elif arrived:
+        elif any(np.isfinite(gradient).all() for gradient in arrived.values()):
             model = self.state.params, self._job.training.shapes
             aggregate = bounded(self._session.aggregate(step, arrived, self._job.n_peers, root, cohort, *model))
         else:
-            aggregate = np.zeros(self._job.training.n_parameters, dtype=np.float32)
-        aggregate = self._as_downloaded(aggregate)
-        content = (aggregate, sha256(canonical_float32(aggregate)))
-        self.state = self._job.training.update(self.state, *content)
-        self._send(step, content)
+            aggregate = None
+        if aggregate is None:
+            self.skipped.add(step)
+            self._send(step, None)
+        else:
+            aggregate = self._as_downloaded(aggregate)
+            content = (aggregate, sha256(canonical_float32(aggregate)))
+            self.state = self._job.training.update(self.state, *content)
+            self._send(step, content)
         self.inbox.forget(("GRADIENT",), step)
 
     def _collect(self, step: int) -> Life:
@@ -117,8 +126,8 @@ class ParameterServer(Actor):
         is_noised = training.central_noise is not None and training.central_noise.gaussian.multiplier > 0
         return training.sizes.nominal if is_noised else self._job.n_peers
 
-    def _send(self, step: int, content: tuple[np.ndarray, bytes]) -> None:
-        """Send the aggregate to all."""
+    def _send(self, step: int, content: tuple[np.ndarray, bytes] | None) -> None:
+        """Send the aggregate to all, or that the step is skipped."""
         job, host = self._job, self._network.host
-        size = job.training.sum_bytes(self._terms(), content[0].size)
+        size = SKIP_BYTES if content is None else job.training.sum_bytes(self._terms(), content[0].size)
         self._network.send_each(Message("MODEL", step, host, content, size, Traffic.GRADIENT), range(job.n_peers))

@@ -78,16 +78,9 @@ def _were_substituted(world: World, terms: Terms) -> bool:
 
 
 def check_notices(world: World) -> Iterator[Notice]:
-    """Yield a notice if a job has fewer checkers than it asks for, or they have left gradients unchecked."""
-    if world.job is None or not (checks := world.job.terms.checks):
+    """Yield a notice if checkers have left gradients unchecked."""
+    if world.job is None or not world.job.terms.checks:
         return
-    declared = world.scenario.protocol.checks
-    if isinstance(declared, int) and declared > checks:
-        yield Notice(
-            f"protocol.checks is {checks} in place of {declared}, as that many other peers exist.",
-            "fewer_checkers",
-            "protocol.checks",
-        )
     unfinished = sum(peer.counters.unfinished_checks for peer in _honest_peers(world))
     if unfinished and not _were_substituted(world, world.job.terms):
         cure = "raise contracts.work_s" if world.job.terms.grace_percent else "lengthen contracts.commit_s"

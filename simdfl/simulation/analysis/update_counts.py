@@ -72,13 +72,6 @@ def update_notices(world: World, fates: Fates) -> Iterator[Notice]:
             "too_few_inputs",
             "protocol.rule",
         )
-    if inputs[0] and not world.traits.has_own_models:
-        yield Notice(
-            f"In {inputs[0]} steps an aggregator had no usable update and returned zeros, along which an "
-            "optimiser moves only by momentum and decay; use more peers in each step.",
-            "no_inputs",
-            "protocol.rule",
-        )
     if world.traits.has_server and world.scenario.protocol.participation < 1:
         yield from _outnumbered(world, fates)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -13,7 +12,7 @@ from simdfl.aggregation.contract import needs_all_rows
 from simdfl.aggregation.tolerance import byzantine_in_sample
 from simdfl.errors import UserError
 from simdfl.limits import check_memory
-from simdfl.notices import Notice, notify
+from simdfl.notices import notify
 from simdfl.peers.behaviour import may_return
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import SHIPPED, shipped_with
@@ -77,7 +76,6 @@ class AllReduce(Setup):
         if form == "partial_sums":
             form = _add_on_the_way(world, peers)
         world.peers.extend(peers)
-        world.late_notices.append(partial(_frozen_partitions, [peers[index] for index in world.honest]))
 
 
 def _add_on_the_way(world: World, peers: list[AllReducePeer]) -> str:
@@ -147,7 +145,7 @@ class ParameterServerSetup(Setup):
         else:
             server = ParameterServer(*base)
         server.rules = server_rules(world)
-        world.others = [server]
+        world.others, world.skipped = [server], server.skipped
         world.chosen[DOWNLOAD] = lambda: "weights" if sends_weights else "aggregate"
         if job.n_sampled is not None:
             kept_vectors = needs_all_rows(job.rule) + world.training.kept_vectors
@@ -216,14 +214,3 @@ def most_tolerant(section: RuleConfig, size: int, most: int, least: int) -> Rule
         with suppress(UserError):
             return make(f)
     return make(least)
-
-
-def _frozen_partitions(peers: list[AllReducePeer]) -> Iterator[Notice]:
-    """Yield a notice if honest peers have missed partitions."""
-    if steps := max((peer.incomplete_steps for peer in peers), default=0):
-        yield Notice(
-            f"In {steps} steps a part of the weights got no gradient, as all_reduce does not replace an absent "
-            "peer as the aggregator of its partition; parameter_server has no such gap.",
-            "frozen_partitions",
-            "protocol.name",
-        )

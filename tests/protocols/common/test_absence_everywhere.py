@@ -72,9 +72,9 @@ def test_a_job_completes_while_a_peer_is_still_away():
 
 @pytest.mark.parametrize("sent", [0, 2, N])
 def test_a_dropout_in_all_reduce_costs_two_deadlines_at_most(sent):
-    """All wait for the aggregators that lack its partition; only a half-sent aggregate splits them."""
+    """All wait for the aggregators that lack its partition; who has a half-sent aggregate passes it on."""
     result = run("all_reduce", fault("dropout", after_messages=sent))
-    assert result.summary["distinct_models"] == 1 + (sent == N)
+    assert result.steps[1]["distinct_models"] == result.steps[-1]["distinct_models"] == 1
     assert result.steps[-1]["finished_s"] == pytest.approx(2 * 90, abs=3)
 
 

@@ -51,3 +51,15 @@ def recorded_parameters(learning: Settings, in_effect: Mapping[str, Any]) -> Non
             names = [name.removeprefix(prefix) for name in in_effect if name.startswith(prefix)]
             recorded = {name: in_effect[prefix + name] for name in names if "." not in name}
             section["params"] = recorded | section["params"]
+
+
+def fill_empty_shares(learning: Any) -> None:
+    """Let a Dirichlet partition fill an empty share, as it did unless it asked for more than one sample."""
+    partition = value_at(learning, ["partition"])
+    params = value_at(partition, ["params"])
+    if (
+        value_at(partition, ["name"]) == "dirichlet"
+        and isinstance(params, dict)
+        and params.get("min_samples", 1) == 1
+    ):
+        params["min_samples"] = 0

@@ -5,9 +5,9 @@ from __future__ import annotations
 from copy import deepcopy
 from typing import Any
 
-from simdfl.formats.defaults import complete_keys, complete_parameters, frozen
+from simdfl.formats.defaults import complete_keys, complete_parameters, fill_empty_shares, frozen
 from simdfl.formats.old_keys import move_partition
-from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, SAFE_DEFAULTS
+from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, SAFE_DEFAULTS, SPARE_STEPS
 from simdfl.scenario.manifest_settings import FORMAT, name_draws
 
 SPARSE = "simdfl.manifest.v2"
@@ -29,17 +29,20 @@ def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
     ValueError
         If its configuration has a form that no release has written.
     """
-    if manifest["format"] != SPARSE and manifest.get("version") not in (RESOLVED, SAFE_DEFAULTS):
+    if manifest["format"] != SPARSE and manifest.get("version") not in (RESOLVED, SAFE_DEFAULTS, SPARE_STEPS):
         return manifest
     settings = deepcopy(manifest["configuration"])
     try:
         if manifest["format"] != SPARSE:
-            settings["protocol"]["spare_steps"] = 0
+            if manifest["version"] != SPARE_STEPS:
+                settings["protocol"]["spare_steps"] = 0
+            fill_empty_shares(settings["learning"])
             return manifest | {"configuration": settings}
         draws = name_draws(manifest)
         move_partition(settings)
         complete_keys(settings, "job")
         complete_parameters(settings["learning"])
+        fill_empty_shares(settings["learning"])
         contracts, compression = settings["contracts"], settings["learning"]["compression"]
         contracts |= {key: seconds for key, seconds in frozen()["deadlines_s"].items() if contracts[key] is None}
         if compression["error_feedback"] is None:

@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from simdfl.formats.defaults import Settings, complete_parameters, recorded_parameters
+from simdfl.formats.defaults import Settings, complete_parameters, fill_empty_shares, recorded_parameters
 from simdfl.formats.revisions import (
     EXACT_ROLLBACKS,
     FIRST,
     PROGRESS,
     RESOLVED,
     REVISIONS,
+    RIGHT_RESULTS,
     SAFE_DEFAULTS,
     is_before,
 )
@@ -48,9 +49,11 @@ class Rules:
     def of_task(self) -> dict[str, Any]:
         """The keywords of :func:`~simdfl.learning.task.load_task`."""
         from simdfl.formats.earlier_data import data_reader
-        from simdfl.formats.earlier_models import model_maker
+        from simdfl.formats.earlier_models import loss_arguments, model_maker
 
-        return {"read": data_reader(self.revision), "make": model_maker(self.revision)}
+        return {"read": data_reader(self.revision), "make": model_maker(self.revision)} | loss_arguments(
+            self.revision
+        )
 
     @property
     def of_optimisers(self) -> dict[str, Any]:
@@ -72,3 +75,5 @@ class Rules:
             complete_parameters(learning)
         else:
             recorded_parameters(learning, in_effect)
+        if is_before(self.revision, RIGHT_RESULTS):
+            fill_empty_shares(learning)

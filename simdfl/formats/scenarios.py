@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from simdfl.formats.defaults import Settings, complete_keys, frozen
+from simdfl.formats.defaults import Settings, complete_keys, fill_empty_shares, frozen
 from simdfl.formats.old_keys import has_removed_keys, move_baseline_partition, move_partition, translate
 from simdfl.notices import Notice
 from simdfl.plugins.protocols import SHIPPED
@@ -76,9 +76,10 @@ def _free_former_defaults(settings: Settings) -> None:
         return
     protocols = str([value_at(settings, ("protocol", "name")), settings.get("baselines")])
     if gossip["order"] == "combine_and_adapt" and "gossip_sgd" not in protocols:
-        del gossip["order"]
+        gossip["order"] = "auto"
     if value_at(dp := value_at(settings, ("learning", "privacy", "dp")), ["delta"]) == 1e-5:
         dp["delta"] = None
+    fill_empty_shares(settings["learning"])
 
 
 def _drop_idle_keys(settings: Settings) -> None:

@@ -8,10 +8,14 @@ import yaml
 
 import simdfl
 from simdfl.formats import old_keys
+from simdfl.formats.manifests import upgraded
+from simdfl.formats.revisions import SPARE_STEPS
+from simdfl.formats.rules import Rules
 from simdfl.learning.datasets import load_dataset
 from simdfl.rng import Rng
 from simdfl.scenario import load, loads, show
 from simdfl.scenario.from_python import plan_given
+from simdfl.scenario.manifest_settings import FORMAT
 from simdfl.simulation import build
 
 RELEASES = Path(__file__).parents[1] / "releases"
@@ -174,3 +178,26 @@ def test_reset_is_the_default_only_in_a_file_from_before_the_key_proximal():
     read = [stored_with({"learning.local_steps": rounds | more}, LAST) for more in ({}, {"proximal": 0.0})]
     assert [one.scenario.learning.local_steps.moments for one in read] == ["auto", "reset"]
     assert [len(one.notices) for one in read] == [1, 0]
+
+
+@pytest.mark.parametrize(("params", "least"), [({}, 0), ({"min_samples": 1}, 0), ({"min_samples": 2}, 2)])
+def test_a_dirichlet_partition_of_an_earlier_revision_fills_empty_shares(params, least):
+    def learning():
+        return {"partition": {"name": "dirichlet", "params": dict(params)}}
+
+    stored = stored_with({"learning.partition": learning()["partition"]}, LAST)
+    assert stored.scenario.learning.partition.params["min_samples"] == least
+    Rules(SPARE_STEPS).add_parameters(exported := learning(), {})
+    assert exported["partition"]["params"]["min_samples"] == least
+    for version, expected in ((SPARE_STEPS, {"min_samples": least}), (simdfl.REVISION, params)):
+        manifest = {"format": FORMAT, "version": version, "configuration": {"learning": learning()}}
+        assert upgraded(manifest)["configuration"]["learning"]["partition"]["params"] == expected
+
+
+def test_former_defaults_that_a_run_may_refuse_are_read_as_unstated():
+    dp = {"unit": "sample", "epsilon": 2.0, "delta": 1e-5}
+    changes = {"protocol.name": "parameter_server", "learning.privacy.data": "private", "learning.privacy.dp": dp}
+    scenario = stored_with(changes, LAST).scenario
+    assert (scenario.protocol.gossip.order, scenario.learning.privacy.dp.delta) == ("auto", None)
+    gossiping = stored_with({"protocol.name": "gossip_sgd"}, LAST).scenario
+    assert gossiping.protocol.gossip.order == "combine_and_adapt"

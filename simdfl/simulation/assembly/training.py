@@ -47,6 +47,8 @@ def with_recipe_of_data(
     """Return scenario and training with what the data add; `placed` has the data's users at their peers."""
     if (placed := with_loaders_drop_last(placed, training.engine.dataset)) is not scenario:
         scenario, training = placed, make_training(placed, byzantine, rng)
+    if (scaled := _with_room_in_float16(scenario, training)) is not scenario:
+        scenario, training = scaled, make_training(scaled, byzantine, rng)
     for notice in early_ends(scenario):
         notify(notice)
     return scenario, training

@@ -68,7 +68,7 @@ def test_what_was_written_for_one_place_works_in_both(name):
 
 
 def test_one_that_fails_on_the_tree_is_refused_with_its_own_error():
-    with pytest.raises(UserError, match=r"tree \(.*in flat_with_number.*takes_vector"):
+    with pytest.raises(UserError, match=r"(?s)tree \(.*TypeError.*dict.*takes_vector"):
         make_optimiser(f"{__name__}:flat_with_number", {}, model=MODEL)
 
 

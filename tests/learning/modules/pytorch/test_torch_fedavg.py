@@ -114,7 +114,8 @@ def loaded(learning, **protocol):
 def trained(learning, steps, **protocol):
     scenario = {"protocol": {"name": "parameter_server", "steps": steps} | protocol, "peers.count": 2}
     scenario["learning"] = {"dataset": (X, Y, X, Y), "batch_size": "full"} | learning
-    return simdfl.simulate(scenario | {"topology": "complete"}).weights.state_dict()
+    scenario |= {"topology": "complete"} if protocol.get("name") == "gossip_sgd" else {}
+    return simdfl.simulate(scenario).weights.state_dict()
 
 
 @pytest.mark.extended

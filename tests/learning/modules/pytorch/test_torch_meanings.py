@@ -169,7 +169,8 @@ def test_ignored_positions_count_in_no_gradient_of_a_node_or_a_private_sample(is
         privacy = {"data": "private", "dp": {"unit": "sample", "noise_multiplier": 1e-6, "clip": 10.0}}
         learning |= {"partition": "iid", "batch_size": 4, "privacy": privacy}
     protocol = {"name": "parameter_server" if is_private else Alone, "steps": 1}
-    run = simdfl.simulate({"protocol": protocol, "learning": learning, "peers.count": 2, "topology": "complete"})
+    graph = {} if is_private else {"topology": "complete"}
+    run = simdfl.simulate({"protocol": protocol, "learning": learning, "peers.count": 2} | graph)
     each = F.cross_entropy(module(torch.tensor(x)).transpose(1, 2), torch.tensor(y), reduction="none")
     counted = torch.tensor(y >= 0)
     (torch.mean(each.sum(1) / counted.sum(1)) if is_private else each.sum() / counted.sum()).backward()

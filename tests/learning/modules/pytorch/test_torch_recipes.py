@@ -380,7 +380,8 @@ def test_a_whole_run_gives_torchs_weights(protocol):
     if protocol == "parameter_server":
         learning["local_steps"] = {"count": 1, "optimiser": learning["optimiser"]}
         learning["optimiser"] = {"name": "sgd", "learning_rate": 1.0}
-    scenario = {"protocol": {"name": protocol, "steps": STEPS}, "peers.count": 2, "topology": "complete"}
+    scenario = {"protocol": {"name": protocol, "steps": STEPS}, "peers.count": 2}
+    scenario |= {"topology": "complete"} if protocol in ("gossip_sgd", Descending) else {}
     ours = simdfl.simulate(scenario | {"learning": learning}).weights
     for _ in range(STEPS):
         optimiser.zero_grad()

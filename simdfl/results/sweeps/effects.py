@@ -148,9 +148,9 @@ class _Comparison:
         rows = np.flatnonzero(chosen & (level >= 0))
         labels = [axis.labels.to_numpy()[rows] for axis in self._others]
         setting, self._settings = pd.Series(list(zip(*labels)) or [()] * len(rows), dtype=object).factorize()
-        seed = pd.factorize(design.runs["seed"].to_numpy()[rows])[0]
-        values = np.full((len(self._names), setting.max(initial=0) + 1, seed.max(initial=0) + 1), np.nan)
-        values[level[rows], setting, seed] = design.runs[column].to_numpy(dtype=float)[rows]
+        seed, seeds = pd.factorize(design.runs["seed"])
+        values = np.full((len(self._names), setting.max(initial=0) + 1, len(seeds)), np.nan)
+        values[level[rows], setting, seed[rows]] = design.runs[column].to_numpy(dtype=float)[rows]
         self._rows = np.zeros(values.shape[:2], dtype=int)
         self._rows[level[rows], setting] = rows
         return values

@@ -22,13 +22,16 @@ FALSE_ALARM = 0.04
 """The chance of any false "clear" under normal noise; it leaves room below 5 % for other noise."""
 LEAST_SPREAD = 0.25
 """In margins, as rounded figures can agree by chance."""
+ALIKE = 0.5
+"""Two pairs share their noise if their seeds' deviations differ by less than this share of their size."""
 MOST_POOLED, PAIRS_AT_ONCE = 128, 1024
 """These bound the time and the memory for a large sweep."""
 
 
 class Pairs(NamedTuple):
-    """Pairs of settings, each field (pairs,): of the seeds' gaps, and the :func:`_pooled_variances` beside."""
+    """Pairs of settings: the seeds' `gaps` (pairs, seeds), their statistics, and :func:`_pooled_variances`."""
 
+    gaps: np.ndarray
     seeds: np.ndarray
     mean: np.ndarray
     variance: np.ndarray
@@ -56,7 +59,8 @@ def paired(values: np.ndarray, ones: np.ndarray, others: np.ndarray) -> Pairs:
     gaps = values[ones] - values[others]
     with with_gaps():
         pooled = _pooled_variances(values, ones, others)
-        return Pairs((~np.isnan(gaps)).sum(axis=1), np.nanmean(gaps, 1), np.nanvar(gaps, 1, ddof=1), pooled)
+        seeds = (~np.isnan(gaps)).sum(axis=1)
+        return Pairs(gaps, seeds, np.nanmean(gaps, 1), np.nanvar(gaps, 1, ddof=1), pooled)
 
 
 def _pooled_variances(values: np.ndarray, ones: np.ndarray, others: np.ndarray) -> np.ndarray:
@@ -104,15 +108,33 @@ def _prior(families: Sequence[Pairs], least: float, settings: int) -> tuple[floa
 
     halves = np.concatenate([[], *((pairs.seeds[pairs.seeds > 1] - 1) / 2 for pairs in families)])
     variances = np.concatenate([[], *(pairs.variance[pairs.seeds > 1] for pairs in families)]).clip(min=least)
-    if len(halves) < 2 or settings <= 2:
+    lenders = min(settings - 2, _count_distinct(families, least) - 1)
+    if lenders < 1:
         return 0.0, 0.0
     logs = np.log(variances) - digamma(halves) + np.log(halves)
     excess = logs.var(ddof=1) - polygamma(1, halves).mean()
-    most = (settings - 2) * halves.mean()  # the other settings have no more to lend
+    most = lenders * halves.mean()
     if polygamma(1, most) >= excess:
         return float(variances.mean()), 2 * most
     half = brentq(lambda half: polygamma(1, half) - excess, 1e-6, most)
     return float(np.exp(logs.mean() + digamma(half) - np.log(half))), 2 * half
+
+
+def _count_distinct(families: Sequence[Pairs], least: float) -> int:
+    """Return how many pairs have noise of their own, or none.
+
+    Settings that differ in their links, say, often train alike. Their seeds then repeat one observation.
+    """
+    quiet, distinct = 0, 0
+    noises = []
+    for pairs in families:
+        quiet += int((pairs.variance <= least).sum())
+        noises += list(np.nan_to_num(pairs.gaps - pairs.mean[:, None])[pairs.variance > least])
+    left = np.array(noises)
+    while len(left) and distinct < MOST_POOLED:
+        apart = np.minimum(*(np.linalg.norm(left - sign * left[0], axis=1) for sign in (1, -1)))
+        left, distinct = left[apart > ALIKE * np.linalg.norm(left[0])], distinct + 1
+    return quiet + distinct
 
 
 def _adjusted(p: np.ndarray) -> np.ndarray:

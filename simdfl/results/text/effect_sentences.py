@@ -46,13 +46,13 @@ class Narrator:
     def _range(self) -> str:
         runs, subjects = self.design.runs, self.design.subjects
         having = subjects.labels[runs[self.column].notna()].unique()
-        only = f" for {listed(map(_quoted, having))}" if len(having) < len(subjects.levels) else ""
+        only = f" for {listed(map(quoted, having))}" if len(having) < len(subjects.levels) else ""
         return f"The {self._name} is {_with_unit(span(runs, self.column), self.column)}{only}."
 
     def _of_subjects(self) -> Iterator[str]:
         for effect in (one for one in self.found if one.subject is None):
             if effect.verdict == SMALL:
-                subjects = listed(map(_quoted, self.design.subjects.levels), most=MOST_SUBJECTS)
+                subjects = listed(map(quoted, self.design.subjects.levels), most=MOST_SUBJECTS)
                 yield f"{self._range()[:-1]}: {subjects} differ by {small(self.column)} in every setting."
             elif effect.along:
                 yield self._ranking(effect) + self._twins_part(effect) + self._exception(effect)
@@ -64,16 +64,16 @@ class Narrator:
             return _capital(f"{self._fact(effect)}; this difference is {self._verdict(effect)}.")
         shown = {*means.index[: MOST_SUBJECTS - 2], effect.better, effect.worse, means.index[-1]}
         first, *rest = (
-            f"{self._value(mean)} for {_quoted(name)}" for name, mean in means.items() if name in shown
+            f"{self._value(mean)} for {quoted(name)}" for name, mean in means.items() if name in shown
         )
         values = [first, *(value.replace(OF_TWIN, "times", 1) for value in rest)]
         between = f", with {len(means) - len(shown)} more between" if len(means) > len(shown) else ""
         having = self.design.subjects.labels[self.design.runs[self.column].notna()].unique()
-        lacking = [_quoted(name) for name in having if name not in means]
+        lacking = [quoted(name) for name in having if name not in means]
         absent = f" (no value for {listed(lacking, most=MOST_SUBJECTS)})" if lacking else ""
         return _capital(
             f"{self._where(effect)}the {self._name} is {listed(values)}{between}{absent}; "
-            f"the gap between {_quoted(effect.better)} and {_quoted(effect.worse)} is {self._verdict(effect)}."
+            f"the gap between {quoted(effect.better)} and {quoted(effect.worse)} is {self._verdict(effect)}."
         )
 
     def _of_conditions(self) -> Iterator[str]:
@@ -106,7 +106,7 @@ class Narrator:
 
     def _against(self, effect: Effect, *levels: str) -> str:
         place = "{} for {}" if effect.subject is None else "{} at {}" if effect.axis.is_quantity else "{} ({})"
-        name = _quoted if effect.subject is None else str
+        name = quoted if effect.subject is None else str
         return " against ".join(place.format(self._value(effect.along[level]), name(level)) for level in levels)
 
     def _value(self, mean: float) -> str:
@@ -114,7 +114,7 @@ class Narrator:
 
     def _where(self, effect: Effect, beside: Effect | None = None) -> str:
         """Return the clause that names an effect's setting, as far as it differs from that of one `beside` it."""
-        subject = f"for {_quoted(effect.subject)}" if effect.subject and beside is None else ""
+        subject = f"for {quoted(effect.subject)}" if effect.subject and beside is None else ""
         words = " ".join(filter(None, [subject, self.setting(effect, beside)]))
         return words and f"{words}, "
 
@@ -131,7 +131,7 @@ class Narrator:
         return " ".join([*at_base, *([f"with {listed(named)}"] if named else [])])
 
     def _exception(self, effect: Effect) -> str:
-        if (other := effect.elsewhere) is None:
+        if (other := effect.elsewhere) is None or not (effect.verdict == CLEAR or has_one_seed(self.design.runs)):
             return ""
         where = self._where(other, effect)
         if other.verdict == CLEAR and other.worse == effect.better:
@@ -155,7 +155,7 @@ class Narrator:
         return means if means[0] < math.exp(effect.gap / 2) * means[1] else []
 
 
-def _quoted(name: object) -> str:
+def quoted(name: object) -> str:
     """Return a subject's name, in quotes if its commas would run into those of a sentence."""
     return f'"{name}"' if "," in str(name) else str(name)
 

@@ -22,7 +22,7 @@ from simdfl.results.sweeps.estimates import (
     twin_timed_out,
     unreached_points,
 )
-from simdfl.results.text.effect_sentences import Narrator, small, span
+from simdfl.results.text.effect_sentences import Narrator, quoted, small, span
 from simdfl.results.text.sweep_troubles import guarantees, ignored_keys, removals, trouble_sheet, troubles
 from simdfl.support.formatting import NONE, listed, number
 
@@ -121,7 +121,7 @@ def _unequal_terms(design: Design) -> Iterator[str]:
         if (settings.nunique() > 1).any():
             alike = defaultdict(list)
             for subject, own in runs.dropna(subset=column).groupby(subjects, sort=False):
-                alike[span(own, column)].append(str(subject))
+                alike[span(own, column)].append(quoted(subject))
             spans = "; ".join(f"{values} for {listed(names, most=3)}" for values, names in alike.items())
             yield f"The methods are not compared at equal {words}: {spans}."
 

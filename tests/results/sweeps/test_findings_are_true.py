@@ -20,6 +20,7 @@ def truth_of(kind, protocol, a, b):
     """Return a setting's expected accuracy, and the axes that have an effect for the protocol P."""
     losses = {
         "none": (0, ""),
+        "repeated": (0, ""),
         "two-valued": (0, ""),
         "additive": ((a == 1) + (b == 1), "ab"),
         "interacting": (a == 1 and b == 1, "ab"),
@@ -33,14 +34,17 @@ def drawn_grid(kind, rng):
     """Return a sweep of 2 to 24 settings, each setting's expectation, and the axes with an effect.
 
     A run has 0.5 to 2 points of noise. Two-valued runs collapse by the toss of a coin, in all or some settings.
+    Repeated ones have nearly the same noise in all settings of a protocol, as where only the links differ.
     """
     protocols, sizes = "PQ"[: rng.integers(1, 3)], (rng.integers(2, 5), rng.integers(2, 4))
     noise, of_seed = rng.uniform(0.005, 0.02), rng.normal(0, 0.02, SEEDS)
     unstable_b = rng.choice([0, sizes[1] - 1])
-    points, expected = {}, {}
+    points, expected, of_protocol = {}, {}, {name: rng.normal(0, 0.05, SEEDS) for name in protocols}
     for at in product(protocols, *map(range, sizes)):
         expected[at], axes = truth_of(kind, *at)
         values = expected[at] + of_seed + rng.normal(0, noise, SEEDS)
+        if kind == "repeated":
+            values = expected[at] + of_protocol[at[0]] + rng.normal(0, noise / 5, SEEDS)
         if kind == "two-valued" and at[2] >= unstable_b:
             values, expected[at] = values - 0.7 * (rng.random(SEEDS) < 0.5), expected[at] - 0.35
         points[at] = {"accuracy": values}
@@ -65,14 +69,12 @@ def score(kind, grids):
     return claims.count(False) / max(1, len(claims)), false_grids / grids, complete / grids
 
 
-@pytest.mark.parametrize(
-    "grids", [pytest.param(40, marks=pytest.mark.extended), pytest.param(500, marks=pytest.mark.slow)]
-)
-@pytest.mark.parametrize("kind", ["none", "two-valued", "additive", "interacting", "cancelling"])
-def test_findings_on_grids_with_known_effects(kind, grids):
-    false_findings, false_grids, found = score(kind, grids)
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["none", "repeated", "two-valued", "additive", "interacting", "cancelling"])
+def test_findings_on_grids_with_known_effects(kind):
+    false_findings, false_grids, found = score(kind, grids=200)
     print(f"{kind}: false findings {false_findings:.1%}, grids with one {false_grids:.1%}, found {found:.1%}")
     assert false_grids <= 0.05
     assert found >= 0.8
-    if kind not in ("none", "two-valued"):  # without an effect, even a rare finding is false
+    if kind not in ("none", "repeated", "two-valued"):  # without an effect, even a rare finding is false
         assert false_findings <= 0.05

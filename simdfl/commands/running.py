@@ -21,7 +21,7 @@ from simdfl.commands.common import (
     print_file,
 )
 from simdfl.errors import UserError
-from simdfl.notices import DATA_GUARDS, RECIPE_CHECKS, Notice, as_notice, notify
+from simdfl.notices import CONSTANT_INPUTS, RECIPE_CHECKS, Notice, as_notice, notify
 from simdfl.plugins.own_code import look_in_working_folder
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ def _data_printer(world: World) -> Callable[[], list[Notice]]:
     is_private = has_private_run(world.scenario)
     figures = overview_of(world, is_private).figures
     sheets = overview_sheet(figures), recipe_sheet(figures)
-    codes = RECIPE_CHECKS if is_private else (*DATA_GUARDS, *RECIPE_CHECKS)
+    codes = RECIPE_CHECKS if is_private else (CONSTANT_INPUTS, *RECIPE_CHECKS)
     said = [notice for notice in map(as_notice, world.notices) if notice.code in codes]
 
     def print_data() -> list[Notice]:

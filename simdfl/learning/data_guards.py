@@ -33,7 +33,7 @@ LEAST_SPREAD = 0.01
 """An input varies if its range is at least this, and at least this share of its magnitude."""
 
 
-def data_notices(data: Dataset, said: object = ()) -> Iterator[Notice]:
+def data_notices(data: Dataset) -> Iterator[Notice]:
     """Yield a notice if the inputs are nearly constant."""
     trained, tested = _both_probes(_sketched(data.x_train), _sketched(data.x_test))
     for split, probes in (("training", trained), ("test", tested)):

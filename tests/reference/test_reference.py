@@ -99,7 +99,9 @@ def settings_of(d):
         settings["peers"]["table"] = {"offline": ["0-" * (peer in d.absent) for peer in range(d.n)]}
     elif d.absent:
         settings["faults"] = [{"name": "crash", "peers": d.absent, "start_step": CRASH_STEP}]
-    return settings | {"topology": d.topology, "beacon.group": "ideal", "contracts.assumed_byzantine": 2}
+    if d.protocol in CHECKED:
+        settings["contracts.assumed_byzantine"] = 2
+    return settings | {"topology": d.topology, "beacon.group": "ideal"}
 
 
 def who_took_part(d, world, step, records):
@@ -113,7 +115,7 @@ def who_took_part(d, world, step, records):
         return record.randomness, asked, record.contributors, [part is not None for part in record.aggregates]
     rng, away = Rng(d.seed), d.absent if d.is_offline or step >= CRASH_STEP else []
     asked = world.peers[0].job.contributors(step) if d.cohort < d.n else range(d.n)
-    partitions = [peer not in away for peer in asked] if d.protocol == "all_reduce" else [True]
+    partitions = [True] * (d.n if d.protocol == "all_reduce" else 1)  # substitutes aggregate for the absent
     return rng.key("baseline-batches", step), asked, [peer for peer in asked if peer not in away], partitions
 
 

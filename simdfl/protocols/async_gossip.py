@@ -12,6 +12,9 @@ towards it and keeps a + b. No weight is lost, so that a model counts for as muc
 is symmetric. The paper sends with probability p to any peer; here a message goes to a neighbour after every step.
 Models that wait together are merged together, by the gossip rule.
 
+A peer pushes at most once per latency of its last push, as with a blocking send. That only paces a model whose
+step is shorter than a latency, and which would otherwise finish its training before any other model arrives.
+
 Weights are the sender's word; nobody can check them. The pairwise averaging of AD-PSGD, in which both
 sides change at once, is not offered: a message moves its receiver alone.
 
@@ -53,6 +56,7 @@ class AsyncGossipPeer(GossipPeer):
         self.weight = 1.0
         self.pushed = 0
         self.merged = 0
+        self._next_push_s = 0.0
         self._arrived: list[Message] = []
         self.inbox.listen("PUSH", lambda step, sender, message: self._arrived.append(message))
 
@@ -88,9 +92,12 @@ class AsyncGossipPeer(GossipPeer):
             return
         turn = self.turn(step)
         yield from self.hold_back(turn)
+        if self.env.now < self._next_push_s:
+            yield self.env.until_time(self._next_push_s)
         self.weight = max(self.weight / 2, LEAST_WEIGHT)
         draw = self.job.rng.stream("push", self.index, step)
         neighbour = int(draw.choice(targets, 1, replace=False)[0])
+        self._next_push_s = self.env.now + self.network.conditions.one_way_s(self.index, neighbour)
         if self.sends_part(turn, neighbour):
             vector = self.tell(turn, neighbour)
             size_bytes = self.job.training.message_bytes(vector.size) + WEIGHT_BYTES

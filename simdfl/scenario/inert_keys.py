@@ -137,9 +137,10 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
 
 
 def idle_keys(scenario: Scenario) -> Iterator[Idle]:
-    """Yield those inert keys that belong to the question which the scenario asks."""
+    """Yield those inert keys that belong to the scenario's question; a graph may say what happens anyway."""
+    as_it_is = ("complete", "star") if protocol_traits(scenario).is_star else ("complete",)
     for key, words in inert_keys(scenario):
-        if is_within(key, ASKING):
+        if is_within(key, ASKING) and not (key == "topology.name" and scenario.topology.name in as_it_is):
             yield Idle(key, f"{key} has no effect {words.removesuffix(REDRAWS)}", _way_out(scenario, key))
 
 

@@ -87,6 +87,11 @@ def test_a_key_that_tunes_a_missing_part_is_only_a_fact():
     assert [(notice.code, notice.is_warning) for notice in run.notices] == [("inert_key", False)]
 
 
+def test_a_topology_may_say_what_happens_anyway():
+    check(SMALL | ALL_REDUCE | {"topology": "complete"})
+    check(SMALL | SERVER | {"topology": "star"})
+
+
 def test_a_changed_protocol_inherits_the_keys_of_the_file_but_no_changed_one():
     stated = SMALL | GOSSIP | {"topology": "ring"}
     check(stated, ALL_REDUCE)

@@ -4,7 +4,9 @@ import networkx as nx
 import numpy as np
 import pytest
 
+import simdfl
 from simdfl.errors import UserError
+from simdfl.plugins.protocols import SHIPPED
 from tests.support.nodes import ROUNDS, STEPS, PlainFedAvg, codes, run, world_of
 
 LINKS = {"network.uplink_mbps": 100, "network.downlink_mbps": 100, "learning.nominal_parameters": 2_000_000}
@@ -79,3 +81,21 @@ def test_gradient_tracking_is_warned_only_of_weights_that_do_not_keep_the_sum():
     assert not is_warned("gradient_tracking")
     ring.add_edge(0, 2)
     assert (is_warned("gradient_tracking"), is_warned("gossip_sgd")) == (True, False)
+
+
+def test_async_gossip_with_a_small_model_still_exchanges_models():
+    """Its steps take microseconds, and its messages 50 ms."""
+    links = {"network.latency_ms": 50, "network.access_latency_ms": 0, "network.jitter": 0, "protocol.steps": 30}
+    calm = run("async_gossip", links)
+    assert calm.summary["step_s"] == pytest.approx(0.05, rel=0.05)
+    assert codes(calm) == []
+    attacked = run("async_gossip", links, {"adversaries": [{"name": "sign_flip", "peers": [1]}]})
+    assert attacked.steps[-1]["loss"] > 2 * calm.steps[-1]["loss"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", SHIPPED)
+def test_a_bare_job_learns_and_has_no_warning(protocol):
+    result = simdfl.simulate({"protocol.name": protocol}, twin=False)
+    assert [notice for notice in result.notices if notice.is_warning] == []
+    assert result.figures["accuracy"] > 0.94

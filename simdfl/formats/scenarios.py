@@ -75,7 +75,8 @@ def _free_former_defaults(settings: Settings) -> None:
     if not settings.keys() >= SECTIONS or value_at(gossip, ["order"]) in (None, "auto"):
         return
     protocols = str([value_at(settings, ("protocol", "name")), settings.get("baselines")])
-    if gossip["order"] == "combine_and_adapt" and "gossip_sgd" not in protocols:
+    gossips = any(name in protocols and traits.uses("protocol.gossip.order") for name, traits in SHIPPED.items())
+    if gossip["order"] == "combine_and_adapt" and not gossips:
         gossip["order"] = "auto"
     if value_at(dp := value_at(settings, ("learning", "privacy", "dp")), ["delta"]) == 1e-5:
         dp["delta"] = None

@@ -1,77 +1,23 @@
-"""The learning rates that suit an optimiser in each of its roles: the default, and the check of a stated one."""
+"""A checked scenario's optimisers, and whether each has a learning rate which it can use in its role."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Iterator
+from typing import Any
 
 from simdfl.notices import Notice
 from simdfl.plugins.registry import is_own
-from simdfl.scenario.keys import default_at
+from simdfl.scenario.resolve.optimisers import ADAPTIVE, LEAST_SERVER_RATE, default_rate
 from simdfl.scenario.schema import Scenario
 from simdfl.scenario.sections import OptimiserConfig
-from simdfl.support.trees import value_at
 
 OUTER, LOCAL = "learning.optimiser", "learning.local_steps.optimiser"
 
 
-class Rates(NamedTuple):
-    """An optimiser's default rates: as the outer one on gradients or on rounds' updates, and as the local one."""
-
-    on_gradients: float
-    on_updates: float
-    local: float
-
-
-ADAM_FAMILY = "adam|adabelief|adan|amsgrad|lamb$|yogi|rmsprop"
-RATES = {
-    "sgd": Rates(0.1, 1.0, 0.1),
-    "momentum": Rates(0.1, 0.3, 0.05),
-    "^fed|adagrad": Rates(0.03, 0.03, 0.03),
-    ADAM_FAMILY: Rates(0.001, 0.01, 0.001),
-    "lion": Rates(0.0003, 0.003, 0.0003),
-    "adadelta": Rates(1.0, 1.0, 1.0),
-    "muon": Rates(0.02, 0.02, 0.02),
-    "": Rates(0.1, 1.0, 0.001),
-}
-"""By the first pattern that a name has, be it a shipped optimiser's, optax's or a user's own."""
-SMALL_MODELS, SMALL_ADAM_RATE = ("logistic", "mlp", "cnn"), 0.01
-"""Adam's usual rate is for wide and deep networks. In these small ones, each weight must move further."""
-NESTEROV_SERVER_RATE = 0.7
-"""DiLoCo's."""
-ADAPTIVE = re.compile(f"{ADAM_FAMILY}|adagrad|lion", re.IGNORECASE)
-"""Optimisers that move each weight by about their rate, whatever the size of the gradient."""
 SGD_RATE = 0.05
 """The rate from which on one was chosen for SGD, and not for an adaptive optimiser."""
 MOST_ADAPTIVE_SERVER_RATE = 0.1
 """Flower's default for FedAdam."""
-LEAST_SERVER_RATE = 0.3
-"""Of an outer optimiser that is not adaptive; FedAvg has 1, and DiLoCo is run with 0.4 to 0.7."""
-
-
-def default_rate(settings: Mapping[str, Any], key: str) -> float:
-    """Return the rate that the optimiser at a key gets if a scenario's plain settings state none.
-
-    >>> sgd = {"optimiser": {"name": "sgd"}}
-    >>> [default_rate({"learning": sgd | {"local_steps": rounds}}, OUTER) for rounds in (None, {"count": 5})]
-    [0.1, 1.0]
-    """
-
-    def setting(key: str) -> Any:
-        path = tuple(key.split("."))
-        return value_at(settings, path) or default_at(path)
-
-    name = str(setting(f"{key}.name")).rpartition(":")[2].lower()
-    family = next(pattern for pattern in RATES if re.search(pattern, name))
-    if key == OUTER and value_at(settings, ("learning", "local_steps")) is not None:
-        params = value_at(settings, ("learning", "optimiser", "params"))
-        if family == "momentum" or (family == "sgd" and value_at(params, ["momentum"])):
-            return NESTEROV_SERVER_RATE if value_at(params, ["nesterov"]) else RATES["momentum"].on_updates
-        return RATES[family].on_updates
-    if family == ADAM_FAMILY and setting("learning.model.name") in SMALL_MODELS:
-        return SMALL_ADAM_RATE
-    return RATES[family].local if key == LOCAL else RATES[family].on_gradients
 
 
 def has_default_rate(scenario: Scenario, key: str) -> bool:
@@ -86,7 +32,7 @@ def only_averages(scenario: Scenario) -> bool:
 
 
 def _default_in(scenario: Scenario, key: str) -> float:
-    return default_rate(scenario.model_dump(include={"learning"}), key)
+    return default_rate(scenario.model_dump(include={"learning"}), tuple(key.split(".")))
 
 
 def optimisers_of(scenario: Scenario) -> dict[str, Any]:

@@ -61,10 +61,13 @@ def test_any_other_scenario_refuses_an_old_key(key):
         ({"learning.lanes": 4}, "learning.model.params.lanes=4"),
         ({"learning.model.params.name": "mine"}, "seed=1"),
         ({"output.messages": False}, "output.audit=false"),
-        ({"learning.privacy.partition": "dirichlet"}, "learning.partition=dirichlet"),
+        (
+            {"learning.privacy.partition": "dirichlet"},
+            "learning.partition={name: dirichlet, params: {min_samples: 0}}",
+        ),
         (
             {"learning.privacy.partition": "dirichlet", "learning.privacy.alpha": 2},
-            "learning.partition={name: dirichlet, params: {alpha: 2}}",
+            "learning.partition={name: dirichlet, params: {alpha: 2, min_samples: 0}}",
         ),
         (
             {"learning.privacy.partition": "dirichlet", "learning.partition": {"name": "iid"}},
@@ -158,7 +161,10 @@ def test_a_baseline_keeps_its_own_concentration_for_every_seed_of_a_sweep():
 
 @pytest.mark.parametrize(
     ("changes", "params"),
-    [({"learning.privacy.alpha": 0.5}, {"alpha": 0.5}), ({"learning": {"privacy": {"partition": "iid"}}}, None)],
+    [
+        ({"learning.privacy.alpha": 0.5}, {"alpha": 0.5, "min_samples": 0}),
+        ({"learning": {"privacy": {"partition": "iid"}}}, None),
+    ],
 )
 def test_a_baseline_can_return_to_the_defaults_of_the_older_partition(changes, params):
     loaded = stored_with({"baselines": {"usual": changes}}, RELEASES / "f224f92b/private/scenario.yaml")

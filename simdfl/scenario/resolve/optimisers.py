@@ -2,17 +2,47 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from simdfl.scenario.fields import Path
 from simdfl.scenario.keys import default_at
-from simdfl.scenario.parsing.locate import Tree, dotted
+from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.torch_objects import LOCAL, OPTIMISERS, OUTER
-from simdfl.scenario.rates import ADAPTIVE, LEAST_SERVER_RATE, default_rate
 from simdfl.support.trees import value_at
 
-ROUNDS = LOCAL[:-1]
+ROUNDS, MODEL = LOCAL[:-1], ("learning", "model", "name")
+
+
+class Rates(NamedTuple):
+    """An optimiser's default rates: as the outer one on gradients or on rounds' updates, and as the local one."""
+
+    on_gradients: float
+    on_updates: float
+    local: float
+
+
+ADAM_FAMILY = "adam|adabelief|adan|amsgrad|lamb$|yogi|rmsprop"
+RATES = {
+    "sgd": Rates(0.1, 1.0, 0.1),
+    "momentum": Rates(0.1, 0.3, 0.05),
+    "^fed|adagrad": Rates(0.03, 0.03, 0.03),
+    ADAM_FAMILY: Rates(0.001, 0.01, 0.001),
+    "lion": Rates(0.0003, 0.003, 0.0003),
+    "adadelta": Rates(1.0, 1.0, 1.0),
+    "muon": Rates(0.02, 0.02, 0.02),
+    "": Rates(0.1, 1.0, 0.001),
+}
+"""By the first pattern that a name has, be it a shipped optimiser's, optax's or a user's own."""
+SMALL_MODELS, SMALL_ADAM_RATE = ("logistic", "mlp", "cnn"), 0.01
+"""Adam's usual rate is for wide and deep networks. In these small ones, each weight must move further."""
+NESTEROV_SERVER_RATE = 0.7
+"""DiLoCo's."""
+ADAPTIVE = re.compile(f"{ADAM_FAMILY}|adagrad|lion", re.IGNORECASE)
+"""Optimisers that move each weight by about their rate, whatever the size of the gradient."""
+LEAST_SERVER_RATE = 0.3
+"""Of an outer optimiser that is not adaptive; FedAvg has 1, and DiLoCo is run with 0.4 to 0.7."""
 
 
 def assign_roles(tree: Tree, former: Mapping[Path, Any]) -> None:
@@ -46,9 +76,32 @@ def _is_for_server(optimiser: dict[str, Any], rate: Any) -> bool:
     return rate >= LEAST_SERVER_RATE and not ADAPTIVE.search(name)
 
 
+def default_rate(settings: Mapping[str, Any], path: Path) -> float:
+    """Return the rate that the optimiser at a path gets if a scenario's plain settings state none.
+
+    >>> sgd = {"optimiser": {"name": "sgd"}}
+    >>> [default_rate({"learning": sgd | {"local_steps": rounds}}, OUTER) for rounds in (None, {"count": 5})]
+    [0.1, 1.0]
+    """
+
+    def setting(path: Path) -> Any:
+        return value_at(settings, path) or default_at(path)
+
+    name = str(setting((*path, "name"))).rpartition(":")[2].lower()
+    family = next(pattern for pattern in RATES if re.search(pattern, name))
+    if path == OUTER and value_at(settings, ROUNDS) is not None:
+        params = value_at(settings, (*OUTER, "params"))
+        if family == "momentum" or (family == "sgd" and value_at(params, ["momentum"])):
+            return NESTEROV_SERVER_RATE if value_at(params, ["nesterov"]) else RATES["momentum"].on_updates
+        return RATES[family].on_updates
+    if family == ADAM_FAMILY and setting(MODEL) in SMALL_MODELS:
+        return SMALL_ADAM_RATE
+    return RATES[family].local if path == LOCAL else RATES[family].on_gradients
+
+
 def rate_of(settings: dict[str, Any], path: Path) -> Any:
     """Return the stated rate of the optimiser at a path, or else the default for its name and its role."""
-    return (value_at(settings, path) or {}).get("learning_rate", default_rate(settings, dotted(path)))
+    return (value_at(settings, path) or {}).get("learning_rate", default_rate(settings, path))
 
 
 def write_out_rates(settings: dict[str, Any]) -> None:

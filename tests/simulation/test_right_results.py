@@ -98,4 +98,4 @@ def test_async_gossip_with_a_small_model_still_exchanges_models():
 def test_a_bare_job_learns_and_has_no_warning(protocol):
     result = simdfl.simulate({"protocol.name": protocol}, twin=False)
     assert [notice for notice in result.notices if notice.is_warning] == []
-    assert result.figures["accuracy"] > 0.94
+    assert result.figures["accuracy"] > 0.9

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-FALSE_ALARM = 0.04
+FALSE_ALARM = 0.025
 """The chance of any false "clear" under normal noise; it leaves room below 5 % for other noise."""
 LEAST_SPREAD = 0.25
 """In margins, as rounded figures can agree by chance."""

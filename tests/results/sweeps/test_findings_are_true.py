@@ -78,3 +78,8 @@ def test_findings_on_grids_with_known_effects(kind):
     assert found >= 0.8
     if kind not in ("none", "repeated", "two-valued"):  # without an effect, even a rare finding is false
         assert false_findings <= 0.05
+
+
+@pytest.mark.parametrize("kind", ["interacting", "cancelling"])
+def test_both_causes_are_named_with_numbers_of_the_table(kind):
+    assert score(kind, grids=5)[2] >= 0.8

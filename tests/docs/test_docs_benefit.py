@@ -62,6 +62,6 @@ def test_every_point_of_the_sweep_is_valid_and_kept(plan) -> None:
 def test_a_run_on_poisoned_data_ends_as_the_kept_one(plan, defence) -> None:
     run = next(run for run in plan.runs if run.varied == {ATTACK: "poisoned data", DEFENCE: defence})
     scenario = run.scenario.model_dump(mode="json", exclude_unset=True)
-    figures = simdfl.simulate(scenario, {"beacon.paired": False}, baselines=False).figures  # as it was measured
+    figures = simdfl.simulate(scenario, baselines=False).figures
     for column in ("accuracy", "attack_success", "byzantine_removed"):
         assert figures[column] == pytest.approx(RUNS[column][defence, "poisoned data", run.seed], abs=0.03)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 import pandas as pd
@@ -17,6 +17,8 @@ from simdfl.support.formatting import NONE, listed, number
 
 MOST_CONDITIONS, MOST_SUBJECTS = 3, 5
 """How many of each get their numbers in the sentences of one answer."""
+MINOR = 0.25
+"""An effect below this share of the largest one is only named."""
 OF_TWIN = "times the twin's"
 OWN_FIGURES = {"step_ratio": "step_s", "time_to_target_ratio": "target_s", "bytes_ratio": "honest_bytes"}
 """For each ratio to the twin, its numerator."""
@@ -62,11 +64,9 @@ class Narrator:
         means = pd.Series(effect.along).dropna().sort_values(ascending=self.column not in MORE_IS_BETTER)
         if len(effect.along) == 2:
             return _capital(f"{self._fact(effect)}; this difference is {self._verdict(effect)}.")
-        shown = {*means.index[: MOST_SUBJECTS - 2], effect.better, effect.worse, means.index[-1]}
-        first, *rest = (
-            f"{self._value(mean)} for {quoted(name)}" for name, mean in means.items() if name in shown
-        )
-        values = [first, *(value.replace(OF_TWIN, "times", 1) for value in rest)]
+        named = {*means.index[: MOST_SUBJECTS - 2], effect.better, effect.worse, means.index[-1]}
+        shown = means[means.index.isin(named)]
+        values = [f"{value} for {quoted(name)}" for value, name in zip(self._values(shown), shown.index)]
         between = f", with {len(means) - len(shown)} more between" if len(means) > len(shown) else ""
         having = self.design.subjects.labels[self.design.runs[self.column].notna()].unique()
         lacking = [quoted(name) for name in having if name not in means]
@@ -83,7 +83,8 @@ class Narrator:
             if effect.subject is not None and effect.gap >= margin_of(self.column):
                 widest.setdefault(effect.name, effect)
         told = [one for one in widest.values() if one.verdict == CLEAR or has_one_seed(self.design.runs)]
-        for place, effect in enumerate((told or list(widest.values())[:1])[:MOST_CONDITIONS]):
+        major = [one for one in told if one.gap >= MINOR * told[0].gap][:MOST_CONDITIONS]
+        for place, effect in enumerate(major or list(widest.values())[:1]):
             if effect.verdict != CLEAR:
                 opening = f"The effect of {_axis_words(effect)} is {self._verdict(effect)}"
             elif place:
@@ -91,8 +92,8 @@ class Narrator:
             else:
                 opening = f"Among the conditions, the largest clear effect comes from {_axis_words(effect)}"
             yield f"{opening}: {self._fact(effect)}.{self._twins_part(effect)}{self._exception(effect)}"
-        if rest := told[MOST_CONDITIONS:]:
-            yield f"The {self._name} also moves with {listed(map(_axis_words, rest))}."
+        if rest := told[len(major) :]:
+            yield f"The {self._name} moves less with {listed(map(_axis_words, rest))}."
 
     def _verdict(self, effect: Effect) -> str:
         if has_one_seed(self.design.runs):
@@ -107,10 +108,13 @@ class Narrator:
     def _against(self, effect: Effect, *levels: str) -> str:
         place = "{} for {}" if effect.subject is None else "{} at {}" if effect.axis.is_quantity else "{} ({})"
         name = quoted if effect.subject is None else str
-        return " against ".join(place.format(self._value(effect.along[level]), name(level)) for level in levels)
+        values = self._values(effect.along[level] for level in levels)
+        return " against ".join(map(place.format, values, map(name, levels)))
 
-    def _value(self, mean: float) -> str:
-        return _with_unit(number(measure_of(self.column).factor * mean), self.column)
+    def _values(self, means: Iterable[float]) -> list[str]:
+        """Return some means with their unit; only the first says that it is a multiple of the twin's."""
+        first, *rest = (_with_unit(number(measure_of(self.column).factor * mean), self.column) for mean in means)
+        return [first, *(value.replace(OF_TWIN, "times") for value in rest)]
 
     def _where(self, effect: Effect, beside: Effect | None = None) -> str:
         """Return the clause that names an effect's setting, as far as it differs from that of one `beside` it."""
@@ -136,7 +140,8 @@ class Narrator:
         where = self._where(other, effect)
         if other.verdict == CLEAR and other.worse == effect.better:
             return f" But {where}the order reverses: {self._against(other, other.better, other.worse)}."
-        return f" But {where}it is {self._against(other, effect.worse, effect.better)}."
+        values = self._values(other.along[level] for level in (effect.worse, effect.better))
+        return f" But {where}it is {' against '.join(values)}."
 
     def _twins_part(self, effect: Effect) -> str:
         if not (own := self.unmoved_figure(effect)):

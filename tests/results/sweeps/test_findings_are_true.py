@@ -31,7 +31,7 @@ def truth_of(kind, protocol, a, b):
 
 
 def drawn_grid(kind, rng):
-    """Return a sweep of 2 to 24 settings, each setting's expectation, and the axes with an effect.
+    """Return a sweep of 4 to 24 settings, each setting's expectation, and the axes with an effect.
 
     A run has 0.5 to 2 points of noise. Two-valued runs collapse by the toss of a coin, in all or some settings.
     Repeated ones have nearly the same noise in all settings of a protocol, as where only the links differ.

@@ -168,7 +168,7 @@ def test_cells_tell_cost_and_how_training_breaks(study):
 
 def test_findings_name_the_dearest_condition_and_those_that_break(study):
     _, completion, *_, overhead = answers(study)
-    assert "6 times the twin's (slow) against 2 times the twin's (base)" in overhead.remarks[0]
+    assert "6 times the twin's (slow) against 2 times (base)" in overhead.remarks[0]
     assert [row[:3] for row in completion.sheet.rows] == [
         ("checked", "aborted", "6 of 30"),
         ("checked", "missed the target", "2 of 30"),

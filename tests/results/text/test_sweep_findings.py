@@ -50,6 +50,7 @@ def test_the_widest_clear_effect_leads_and_an_idle_axis_has_no_row():
         "range of",
         "time of a step, s",
     ]
+    assert answer.remarks[0] == "The time of a step moves less with block time."
     assert "paint" in answer.remarks[-1]
 
 
@@ -158,7 +159,7 @@ def test_the_first_sentence_compares_the_methods_even_if_a_condition_matters_mor
     findings = Study(sweep_of(["protocol.name", *LATENCY], points)).findings
     assert findings[0] == (
         "With latency 10 ms, the accuracy is 81 % for Q against 91 % for P; this difference is clear. "
-        "But with latency 200 ms, it is 51 % for Q against 51 % for P."
+        "But with latency 200 ms, it is 51 % against 51 %."
     )
 
 
@@ -182,7 +183,7 @@ def test_settings_that_act_only_together_are_both_named_with_their_own_times():
     text = said(points, keys=["network.uplink_mbps", "network.downlink_mbps"])
     for other in ("uplink", "downlink"):
         assert f"with {other} 100 Mbit/s, the time of a step is 42 s at 5 Mbit/s against 6 s at 100" in text
-        assert f"But with {other} 5 Mbit/s, it is 42 s at 5 Mbit/s against 42 s at 100" in text
+        assert f"But with {other} 5 Mbit/s, it is 42 s against 42 s." in text
 
 
 def test_a_factor_is_the_ratio_of_the_two_means():

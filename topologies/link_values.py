@@ -9,7 +9,7 @@ from typing import Any
 
 from simdfl.data.tabular import numerals
 from simdfl.data.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
-from topologies.errors import require, unknown
+from topologies.errors import TopologyError, require, unknown
 from topologies.latency_names import is_latency, kind_in, preference
 
 LATENCY, BANDWIDTH = "latency_s", "bandwidth_bps"
@@ -100,11 +100,9 @@ def link_values(
         try:
             numbers, factor = _read(cells, links, meaning, separator)
         except ValueError as error:
-            require(attribute not in renames, f"{where}: {attribute} {error}")
-            notes.append(
-                f"{where}: no link's {attribute!r} is used, since {error}."
-            )  # such a graph has always run
-            continue
+            raise TopologyError(
+                f"{where}: {attribute} {error}; or set topology.params.attributes: {{{attribute}: null}}"
+            ) from None
         for own, number in zip(values, numbers):
             if not math.isnan(number):
                 own.setdefault(meaning.quantity, number)

@@ -18,9 +18,9 @@ def refuse_guess(sentence: str) -> None:
 
 
 @contextmanager
-def guessing() -> Iterator[None]:
-    """Let readers go on with their guess, for data on which a run has been made already."""
-    token = MAY_GUESS.set(True)
+def guessing(is_allowed: bool = True) -> Iterator[None]:
+    """Let readers go on with their guess, as a stored run did, or as ``params.accept_guesses`` allows."""
+    token = MAY_GUESS.set(is_allowed or MAY_GUESS.get())
     try:
         yield
     finally:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from simdfl.errors import UserError
+from simdfl.data.doubts import refuse_guess
 
 
 class Listed(NamedTuple):
@@ -47,7 +47,7 @@ def drawn_for_testing(shuffled: np.ndarray, count: int, kept: np.ndarray | None 
     is_listed = np.isin(shuffled if kept is None else np.flatnonzero(kept)[shuffled], listed.rows)
     drawn = np.argsort(is_listed, kind="stable")[:count]
     if is_listed[drawn].any() and not listed.may_take:
-        raise UserError(
+        refuse_guess(
             f"learning.partition: its lists leave {np.count_nonzero(~is_listed):,} rows for the {count:,} test "
             "samples; give test data, or state learning.dataset.params.test_fraction, which takes unlisted rows "
             "first"

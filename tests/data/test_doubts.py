@@ -91,3 +91,10 @@ def test_lists_that_leave_too_few_rows_need_a_stated_test_fraction():
         listed_and_held(TABLE, lists)
     held, n_test = listed_and_held(TABLE, lists, test_fraction=0.2)
     assert (sum(map(len, held)), n_test) == (80, 20)
+
+
+def test_guesses_can_be_accepted_for_one_data_set():
+    table = TABLE.assign(dose=range(100))
+    assert load(table, accept_guesses=True)[0].feature_names == ("dose",)
+    with pytest.raises(UserError, match="seems to number the rows"):
+        load(table, accept_guesses=False)

@@ -9,11 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-import jax
 import numpy as np
 
 from simdfl.data.dataset import Dataset
-from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.metrics.by_class import ratio
 
 
@@ -72,30 +70,6 @@ def peer_tests(dataset: Dataset, partition: Sequence[np.ndarray] | None, n_peers
         everyone, one_group = np.arange(n_peers), np.zeros_like(dataset.y_test)
         return PeerTests("test_set", one_group, everyone, np.zeros_like(everyone), np.ones(n_peers))
     return PeerTests("class_mix", dataset.y_test, *_holdings(partition, dataset.y_train))
-
-
-def own_scores(
-    engine: GradientEngine, params: np.ndarray, tests: PeerTests | None, peer: int
-) -> tuple[float, float]:
-    """Return accuracy and loss of parameters (d,) on a peer's distribution, or without `tests` on the test set.
-
-    Both are NaN for a peer without test samples.
-    """
-    if tests is None:
-        found = engine.evaluate(params)
-        return found.accuracy, found.loss
-    data, objective, own = engine.dataset, engine.model.objective, tests.samples_of(peer)
-    if not own.any():
-        return np.nan, np.nan
-    outputs = engine.test_outputs(params)
-    losses = np.asarray(jax.vmap(objective.mean)(outputs[:, None], data.y_test[:, None]))
-    if objective.metrics is not None:
-        metrics = objective.metrics(data.in_own_unit(outputs[own]), data.in_own_unit(data.y_test[own]))
-        accuracy = next(iter(metrics.values()))
-    else:
-        hits = outputs.argmax(axis=1) == data.y_test if data.has_classes else engine.test_hits(params)
-        accuracy = tests.accuracies(hits)[peer]
-    return float(accuracy), float(tests.accuracies(np.where(own, losses, 0))[peer])
 
 
 def _holdings(partition: Sequence[np.ndarray], group_of: np.ndarray) -> tuple[np.ndarray, np.ndarray, np.ndarray]:

@@ -275,7 +275,8 @@ class Node(SampleCalls, ChainCalls, ValidationCalls, ABC):
         false gradient gets the model to send, but mixes and trains on from its honest one, as in ``gossip_sgd``.
         """
         peer = self._acting("descend")
-        return peer.descend(peer.as_vector("weights", weights), peer.as_vector("gradient", gradient), trial)
+        lie = peer.pretence.lie_in(gradient)
+        return peer.descend(peer.as_vector("weights", weights), peer.as_vector("gradient", gradient), trial, lie)
 
     def aggregate(
         self,

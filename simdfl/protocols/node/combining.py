@@ -41,7 +41,6 @@ class Combiner:
         self._count(name, vectors, vectors)
         if peer.index in vectors:
             vectors = {**vectors, peer.index: peer.pretence.kept(vectors[peer.index])}
-        peer.pretence.gradient = None  # an aggregate that selects it is no lie
         rows = {places[one]: vector for one, vector in vectors.items()}
         value = self._apply(session, rows, len(peers), vectors.get(peer.index))
         return (yield from self._paid(value, len(rows)))
@@ -61,7 +60,6 @@ class Combiner:
             self._shared[name] = RuleSession(rule, seed, samples=samples, peers=everyone)
             self._watch(self._shared[name], name)
         self._count(name, vectors, vectors)
-        self._peer.pretence.gradient = None
         if not name and self._peer.tally is not None:
             self._peer.tally.chosen(self._peer.step, vectors)
         return (yield from self._at_server(self._shared[name], name, vectors, len(everyone)))

@@ -257,6 +257,7 @@ class Computer:
             self._attacked_step = turn.step
             if self._job.server is None:
                 peer.pretence.gradient = Lie(turn.step, claimed.copy(), turn.own_gradient())
+                peer.pretence.handed = claimed
         peer.show_gradient(turn.step, claimed)
         yield from peer.hold_back(turn)
         return claimed

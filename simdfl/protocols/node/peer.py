@@ -186,11 +186,10 @@ class NodePeer(NodeHost):
 
     # ---- computing
 
-    def descend(self, weights: np.ndarray, gradient: np.ndarray, is_trial: bool = False) -> np.ndarray:
-        """Return `weights` (d,) after a step of the own optimiser; along a false gradient, the model to tell."""
+    def descend(self, weights: np.ndarray, gradient: np.ndarray, is_trial: bool, lie: Lie | None) -> np.ndarray:
+        """Return `weights` (d,) after a step of the own optimiser; along a `lie`, the model to tell."""
         self.job.used.add("learning.optimiser")
         optimiser, pretence, before = self.job.training.optimiser, self.pretence, self._opt_state
-        lie = pretence.gradient if pretence.gradient and pretence.gradient.is_told_by(gradient) else None
         start = pretence.kept(weights, self.step)
         if lie is None:
             moved, state = optimiser.update(start, before, gradient)

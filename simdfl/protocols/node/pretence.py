@@ -31,9 +31,18 @@ class Pretence:
 
     def __init__(self) -> None:
         self.gradient: Lie | None = None
+        self.handed: np.ndarray | None = None
+        """The node's array of that gradient; an aggregate or a tracker that happens to equal it is no lie."""
         self.model: Lie | None = None
         self.opt_state: OptState | None = None
         """The optimiser's state in which the false gradients pile up, while the peer descends along them."""
+
+    def lie_in(self, gradient: object) -> Lie | None:
+        """Return the lie if `gradient` is the array that the node was handed, and is unchanged."""
+        lie, handed = self.gradient, self.handed
+        if lie is None or handed is None or gradient is not handed:
+            return None
+        return lie if lie.is_told_by(handed) else None
 
     def kept(self, weights: np.ndarray, before_step: float = np.inf) -> np.ndarray:
         """Return the honest model (d,) if `weights` are the one told of it before a step, and else these."""

@@ -18,6 +18,7 @@ from simdfl.protocols.honest_clients import HonestClients
 from simdfl.protocols.node.contents import Exact, Update
 from simdfl.protocols.node.footprint import own_bytes
 from simdfl.protocols.node.peer import NodePeer
+from simdfl.protocols.node.pretence import Lie
 from simdfl.protocols.server_rules import ServerRules
 
 
@@ -63,12 +64,12 @@ class NodeServer(NodePeer):
             return self.rules.collect(self, topic, step, need)
         return super().collect(topic, step, need, timeout_s)
 
-    def descend(self, weights: np.ndarray, gradient: np.ndarray, is_trial: bool = False) -> np.ndarray:
+    def descend(self, weights: np.ndarray, gradient: np.ndarray, is_trial: bool, lie: Lie | None) -> np.ndarray:
         """Return `weights` (d,) after a step of the optimiser; the aggregate of no update moves neither."""
         if self.combiner.had_inputs[-1:] == [False] and not gradient.any():
             self.job.used.add("learning.optimiser")
             return np.array(weights)
-        return super().descend(weights, gradient, is_trial)
+        return super().descend(weights, gradient, is_trial, lie)
 
     def _report(self, weights: np.ndarray) -> None:
         noise = self.job.training.central_noise

@@ -8,6 +8,7 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
+from simdfl.notices import as_notice
 from simdfl.results.metrics.snapshots import frame_over_time
 from simdfl.results.report.drawing import (
     BLUE,
@@ -45,6 +46,10 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
     """Draw a column of ``steps`` over the steps or simulated time, a line for each run that has it."""
     figures = REGRESSION_FIGURES if is_regression(tables) else STEP_FIGURES
     title, unit, factor = figures.get(column, (column, column, 1.0))
+    if tables.figures(tables.main).get("shared_accuracy") is not None:
+        title = title.replace("on the test set", "of the clients' own models")
+    elif any(as_notice(notice).code == "tested_on_training" for notice in tables.notices):
+        title = title.replace("test set", "training set")
     starts = {}
     evaluated = tables.frames["steps"].dropna(subset=[column])["step"]
     is_stairs = any(falls_within(attack_step(tables, run), evaluated) for run in tables.runs)

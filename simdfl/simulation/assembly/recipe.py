@@ -35,7 +35,7 @@ def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
     Raises
     ------
     UserError
-        If the loaders' batch sizes differ.
+        If the loaders' batch sizes differ, or their ``drop_last``.
     """
     learning, rounds = scenario.learning, scenario.learning.local_steps
     changes: dict[str, Any] = {}
@@ -47,6 +47,11 @@ def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
             )
         [changes["batch_size"]] = data.batch_sizes
     if rounds is not None and rounds.epochs and rounds.drop_last is None and True in data.drop_last:
+        if len(data.drop_last) > 1 and learning.batch_size != "full":
+            raise UserError(
+                "learning.local_steps.drop_last: only some of the training loaders drop their last batch, and "
+                "all peers follow one recipe; set it to true or false"
+            )
         changes["local_steps"] = rounds.model_copy(update={"drop_last": True})
     return scenario.model_copy(update={"learning": learning.model_copy(update=changes)}) if changes else scenario
 

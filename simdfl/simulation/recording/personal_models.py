@@ -6,9 +6,11 @@ from collections.abc import Collection
 from functools import cached_property
 from zlib import crc32
 
+import jax
 import numpy as np
 
-from simdfl.learning.metrics.by_peer import PeerTests, own_scores, peer_tests
+from simdfl.learning.engine.gradients import GradientEngine
+from simdfl.learning.metrics.by_peer import PeerTests, peer_tests
 from simdfl.learning.poison import Records
 from simdfl.protocols.training import Training
 from simdfl.rng import Rng
@@ -58,7 +60,7 @@ class PersonalModels:
         """Return the clients' present means and their least accuracy; nothing if none has a model to test."""
         engine, models = self._training.engine, self.by_client
         for client in models.keys() - self._scores.keys():
-            self._scores[client] = own_scores(engine, models[client], self._tests, client)
+            self._scores[client] = _own_scores(engine, models[client], self._tests, client)
         scores = [self._scores[client] for client in sorted(models) if not np.isnan(self._scores[client][0])]
         if not scores:
             return {}
@@ -70,3 +72,27 @@ class PersonalModels:
             "accuracy_worst": min(accuracies),
             "attack_success": float(np.mean(successes)) if successes else None,
         }
+
+
+def _own_scores(
+    engine: GradientEngine, params: np.ndarray, tests: PeerTests | None, peer: int
+) -> tuple[float, float]:
+    """Return accuracy and loss of parameters (d,) on a peer's distribution, or without `tests` on the test set.
+
+    Both are NaN for a peer without test samples.
+    """
+    if tests is None:
+        found = engine.evaluate(params)
+        return found.accuracy, found.loss
+    data, objective, own = engine.dataset, engine.model.objective, tests.samples_of(peer)
+    if not own.any():
+        return np.nan, np.nan
+    outputs = engine.test_outputs(params)
+    losses = np.asarray(jax.vmap(objective.mean)(*jax.device_put((outputs[:, None], data.y_test[:, None]))))
+    if objective.metrics is not None:
+        metrics = objective.metrics(data.in_own_unit(outputs[own]), data.in_own_unit(data.y_test[own]))
+        accuracy = next(iter(metrics.values()))
+    else:
+        hits = outputs.argmax(axis=1) == data.y_test if data.has_classes else engine.test_hits(params)
+        accuracy = tests.accuracies(hits)[peer]
+    return float(accuracy), float(tests.accuracies(np.where(own, losses, 0))[peer])

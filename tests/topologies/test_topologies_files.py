@@ -134,8 +134,6 @@ def test_objects_keep_their_order_and_have_no_address_as_their_name():
         (rows("{} {} 7", "# src dst bandwidth\n"), (None, 7e6), 1),
         (rows("{} {} {{'LinkSpeed': '10', 'LinkSpeedRaw': 1e10}}"), (None, 1e10), 0),
         (rows("{} {} 12.5"), (None, None), 1),
-        (rows("{} {} {{'capacity': 0}}"), (None, None), 1),
-        (rows("{},{},-1", "from,to,latency_ms\n"), (None, None), 1),
         (rows("{0},{1},9\n{1},{0},4", "u,v,latency_ms\n"), (0.004, None), 1),
         ("graph { edge [latency_ms=3]; 0 -- 1 }", (0.003, None), 0),
     ],
@@ -145,6 +143,14 @@ def test_latency_and_bandwidth_are_kept_and_all_that_is_assumed_or_unused_is_tol
     link = found.edges[0, 1]
     assert (link.get("latency_s"), link.get("bandwidth_bps")) == pytest.approx(values)
     assert len(found.graph["notes"]) == notes
+
+
+@pytest.mark.parametrize("name", ["capacity", "latency_ms"])
+def test_impossible_link_values_are_refused_unless_ignored(name):
+    content = rows("{},{},-1", f"from,to,{name}\n")
+    with pytest.raises(TopologyError, match=f"{name}: null"):
+        overlay(content)
+    assert not overlay(content, attributes={name: None}).edges[0, 1]
 
 
 def test_the_user_says_what_a_column_means():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import Any
 
 from simdfl.formats.defaults import Settings, complete_keys, fill_empty_shares, frozen
 from simdfl.formats.old_keys import has_removed_keys, move_baseline_partition, move_partition, translate
@@ -81,6 +82,15 @@ def _free_former_defaults(settings: Settings) -> None:
     if value_at(dp := value_at(settings, ("learning", "privacy", "dp")), ["delta"]) == 1e-5:
         dp["delta"] = None
     fill_empty_shares(settings["learning"])
+    _accept_guesses(settings["learning"])
+
+
+def _accept_guesses(learning: Any) -> None:
+    """Let the readers of a user's data guess where they did, and would now ask."""
+    name, params = (value_at(learning, ["dataset", key]) for key in ("name", "params"))
+    has_lists = value_at(learning, ["partition", "name"]) == "indices"
+    if isinstance(params, dict) and (has_lists or ":" in str(name) or params.get("file") is not None):
+        params.setdefault("accept_guesses", True)
 
 
 def _drop_idle_keys(settings: Settings) -> None:

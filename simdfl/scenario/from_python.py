@@ -63,6 +63,7 @@ def _read(scenario: Given) -> Tree:
         return read_tree(read_text(path), str(path))
     tree = Tree({"name": UNNAMED}, {(): Origin("scenario")})
     apply(tree, list(flatten((), _checked(scenario, "scenario"), Origin("scenario"))))
+    tree.former.clear()  # these are the scenario's own values, and no changes
     return tree
 
 

@@ -60,7 +60,7 @@ def test_success_needs_every_token_of_the_response(responses, success, monkeypat
         make_adversary("trigger_phrase", {"trigger": "a", "response": response}, coalition=make_coalition())
         for response in responses
     ]
-    model = SimpleNamespace(has_statistics=False, scored_together=4)
+    model = SimpleNamespace(has_statistics=False, may_mix_in_inference=False, scored_together=4)
     assert attack_success(model, None, TEXT, attack_goal(attacks, TEXT)) == success
 
 

@@ -52,7 +52,7 @@ def test_updates_of_crashed_peers_and_those_that_are_not_finite_are_skipped(prot
     assert counts(result.peers[1]) == (6, 0, 0)
     assert counts(result.steps[-1]) == (8, 0, 2)
     assert not says(result, "updates_late")
-    assert says(result, "partition") == (protocol == "all_reduce")
+    assert not says(result, "partition")
 
 
 @pytest.mark.parametrize("protocol", ["verified", "btard"])
@@ -157,9 +157,9 @@ def test_sampled_attackers_are_measured_against_what_the_rule_tolerates(rule, sh
     assert says(result, "Byzantine clients") == is_told
 
 
-def test_a_round_without_updates_gets_a_notice():
+def test_a_round_without_updates_is_skipped():
     result = run({"protocol.participation": 0.1, "protocol.steps": 12} | crash(0, 1, 2, 3, step=0))
-    assert says(result, f"In {sum(not row['updates_used'] for row in result.steps)} steps")
+    assert result.summary["skipped_steps"] == sum(not row["updates_used"] for row in result.steps) > 0
 
 
 @pytest.mark.parametrize("until_s", [1000, 86400])

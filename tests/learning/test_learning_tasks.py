@@ -259,6 +259,24 @@ def test_float16_is_scaled_to_hold_the_gradients_of_large_targets(protocol):
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize(("params", "is_cut_off"), [({}, False), ({"scale": 1}, True)])
+def test_a_run_says_if_float16_has_cut_off_an_update(params, is_cut_off):
+    changes = {"learning.compression": {"name": "float16", "params": params}}
+    run = served(2e5 + 5e4 * X[:, 0], changes, loss="squared_error", optimiser="sgd")
+    assert ("saturated" in [notice.code for notice in run.notices]) == is_cut_off
+
+
+@pytest.mark.extended
+def test_private_samples_have_no_last_batch_to_drop():
+    private = {"data": "private", "dp": {"unit": "sample", "noise_multiplier": 1.0}}
+    y, learning = (X[:, 0] > 0).astype(int), {"privacy": private, "partition": "iid", "batch_size": 32}
+    kept, dropped = (
+        served(y, {}, **learning, local_steps={"epochs": 1, "drop_last": one}) for one in (False, True)
+    )
+    assert kept.figures["loss"] == dropped.figures["loss"]
+
+
+@pytest.mark.extended
 @pytest.mark.parametrize(("rate", "has_learned"), [(0.1, True), (0.001, False)])
 def test_a_nearly_constant_target_does_not_hide_what_was_learned(rate, has_learned):
     y = np.column_stack([3 + X[:, 0], 1e-4 * X[:, 1]])

@@ -5,7 +5,7 @@ import pytest
 import simdfl
 from simdfl.errors import UserError
 from simdfl.scenario import loads
-from simdfl.scenario.from_python import load_given
+from simdfl.scenario.from_python import load_given, plan_given
 from simdfl.scenario.load import published
 from simdfl.scenario.rates import optimisers_of, unusable_rates
 
@@ -79,6 +79,31 @@ def test_a_mistake_in_a_lone_optimiser_has_its_line():
 def test_a_changed_rate_keeps_the_optimisers_role(own, changed, expected):
     text = f"name: x\nlearning: {{local_steps: 5, optimiser: {{name: sgd, learning_rate: {own}}}}}"
     assert recipe(loads(text, overrides=[f"{OUTER}.learning_rate={changed}"]).scenario) == expected
+
+
+def swept(stated, vary):
+    base = {"name": "x", "protocol.name": "parameter_server", "baselines": {"small": {"peers.count": 4}}}
+    return plan_given(base | ROUNDS | stated, {"name": "s", "grid": vary, "twins": ["small"]})
+
+
+@pytest.mark.parametrize(
+    ("stated", "key"),
+    [({}, LOCAL), ({OUTER: "sgd"}, LOCAL), ({OUTER: {"name": "sgd", "learning_rate": 1}}, OUTER)],
+)
+def test_a_sweep_over_the_rate_varies_one_optimiser_in_all_its_runs(stated, key):
+    runs = [
+        run for run in swept(stated, {f"{OUTER}.learning_rate": [0.1, 0.5]}).runs if run.run in ("main", "small")
+    ]
+    assert [optimisers_of(run.scenario)[key].learning_rate for run in runs] == [0.1, 0.1, 0.5, 0.5]
+
+
+def test_a_grid_of_names_and_rates_is_refused_where_the_role_would_change():
+    names = {f"{OUTER}.name": ["sgd", "momentum"]}
+    assert swept({}, names | {f"{OUTER}.learning_rate": [0.01, 0.1]}).runs
+    with pytest.raises(UserError, match="would be the server's"):
+        swept({}, names | {f"{OUTER}.learning_rate": [0.1, 0.5]})
+    both = ROUNDS | {f"{OUTER}.name": "sgd", f"{OUTER}.learning_rate": 1}
+    assert recipe(loaded({}, both).scenario) == [USUAL_LOCAL, AVERAGE]
 
 
 def test_defaults_follow_changes_and_baselines():

@@ -6,13 +6,15 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from simdfl.errors import UserError
 from simdfl.scenario.fields import Path
 from simdfl.scenario.keys import default_at
-from simdfl.scenario.parsing.locate import Tree
+from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.scenario.parsing.torch_objects import LOCAL, OPTIMISERS, OUTER
 from simdfl.support.trees import value_at
 
 ROUNDS, MODEL = LOCAL[:-1], ("learning", "model", "name")
+NAME, RATE = (*OUTER, "name"), (*OUTER, "learning_rate")
 
 
 class Rates(NamedTuple):
@@ -48,22 +50,42 @@ LEAST_SERVER_RATE = 0.3
 def assign_roles(tree: Tree, former: Mapping[Path, Any]) -> None:
     """Let a lone optimiser beside local steps train these, unless it is a server's; the outer one then averages.
 
-    If a change has replaced only the rate, the `former` one decides, so that the optimiser keeps its role
-    throughout a sweep over rates.
+    If a change has set only the rate, the `former` one decides, or else the name alone. So the optimiser keeps
+    its role throughout a sweep over rates.
+
+    Raises
+    ------
+    UserError
+        If name and rate vary apart, and the rate alone would make it a server's.
     """
     rounds = value_at(tree.value, ROUNDS)
     outer = tree.value["learning"].setdefault("optimiser", {}) if isinstance(rounds, dict) else None
     if not isinstance(outer, dict):
         return
-    former_rate = None if (*OUTER, "name") in former else former.get((*OUTER, "learning_rate"))
-    rate = outer.get("learning_rate") if former_rate is None else former_rate
-    if outer and rounds.get("optimiser", {}) == {} and not _is_for_server(outer, rate):
-        rounds["optimiser"] = {"name": default_at((*OUTER, "name"))} | outer
+    is_lone = outer and rounds.get("optimiser", {}) == {}
+    rate = former[RATE] if RATE in former and NAME not in former else outer.get("learning_rate")
+    if (
+        is_lone
+        and _vary_apart(tree, former)
+        and rate
+        and _is_for_server(outer, rate) != _is_for_server(outer, None)
+    ):
+        raise UserError(
+            f"{tree.origin(RATE).at(RATE)}: at this rate the optimiser would be the server's, and at a lower one "
+            f"the peers'; vary {dotted(LOCAL)} for the peers', or name that one to vary the server's"
+        )
+    if is_lone and not _is_for_server(outer, rate):
+        rounds["optimiser"] = {"name": default_at(NAME)} | outer
         outer.clear()
         moved = {(*LOCAL, *path[2:]): origin for path, origin in tree.origins.items() if path[:2] == OUTER}
         tree.origins = tree.origins | moved
     if not outer.get("params"):  # these are momentum's
         outer.setdefault("name", "sgd")
+
+
+def _vary_apart(tree: Tree, former: Mapping[Path, Any]) -> bool:
+    """Return whether a sweep has an axis for the outer optimiser's rate, and changes its name too."""
+    return NAME in former and tree.origin(RATE).prefix[:1] in (("grid",), ("random",))
 
 
 def _is_for_server(optimiser: dict[str, Any], rate: Any) -> bool:

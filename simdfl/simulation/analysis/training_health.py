@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from simdfl.learning.engine.gradients import Evaluation
 from simdfl.learning.modules.ways import need_of_jax, require_final_export
+from simdfl.learning.optimisation.compression import LARGEST_HALF
 from simdfl.notices import EXPLODED_UNDER_ATTACK, Notice
 from simdfl.simulation.analysis.progress import skipped_steps
 from simdfl.simulation.recording.observer import FinalModel
@@ -33,6 +34,7 @@ def health_notices(world: World, final: FinalModel) -> Iterator[Notice]:
             f"one reported is held by {max(holders.values())} of {holders.total()}.",
             "models_differ",
         )
+    yield from _saturation(world)
     if not math.isfinite(final.loss):  # the outcome says so
         return
     first, is_attacked = training.evaluate(training.genesis), len(observer.honest) < world.scenario.peers.count
@@ -56,6 +58,21 @@ def health_notices(world: World, final: FinalModel) -> Iterator[Notice]:
             f"Without any attack, the model ended no better than it began, or than guessing; {CURE}.",
             "nothing_learned",
             "learning",
+        )
+
+
+def _saturation(world: World) -> Iterator[Notice]:
+    """Yield a notice if an update, as a peer computed it, did not fit into half precision."""
+    learning, peak = world.scenario.learning, world.training.engine.peak
+    if peak is None or learning.privacy.dp is not None:  # it clips before the compression
+        return
+    largest = float(LARGEST_HALF) / (learning.compression.params.get("scale") or 1)
+    if peak > largest:
+        yield Notice(
+            f"Updates had entries of up to {peak:.3g}, which float16 cut off at {largest:,.0f}; lower the "
+            "learning rate or learning.compression.params.scale.",
+            "saturated",
+            "learning.compression",
         )
 
 

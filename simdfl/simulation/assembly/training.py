@@ -145,6 +145,7 @@ def make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> Tr
         notices += _guard_recomputations(training)
     training.is_replayed = traits.has_stakes and replay_steps(scenario) > 0
     check_memory(model.n_parameters, n_computing, max(1, own_states + training.kept_vectors))
+    engine.peak = 0.0 if section.compression.name == "float16" else None
     training.initial_spread = section.initial_spread
     for notice in notices:
         notify(notice)
@@ -165,6 +166,7 @@ def _guard_recomputations(training: Training) -> list[Notice]:
 def _make_local_steps(scenario: Scenario, model: Model) -> LocalSteps | None:
     protocol, section = scenario.protocol, scenario.learning.local_steps
     traits = traits_of(protocol.name)
+    dp = scenario.learning.privacy.dp
     by_stretches = traits.uses("learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant"
     if traits.is_checked:
         keeps_moments = traits.uses("protocol.replay_steps") and replays_moments(scenario)
@@ -177,4 +179,5 @@ def _make_local_steps(scenario: Scenario, model: Model) -> LocalSteps | None:
         by_stretches=by_stretches,
         rounds=protocol.steps,
         is_interpreted=protocol.arithmetic.name == "portable",
+        **({"keeps_only_batch": True} if dp and dp.unit == "sample" else {}),  # Poisson batches have no last one
     )

@@ -173,6 +173,8 @@ def _too_many_attackers(edited: Edited) -> Iterator[Undercut]:
         from simdfl.scenario.contract_terms import assumed_byzantine  # as above
 
         bounds[key] = assumed_byzantine(scenario, scenario.peers.count)
+    elif _is_used(edited, key) and key not in dict(inert_keys(scenario)) and not any(bounds.values()):
+        bounds[key] = scenario.contracts.assumed_byzantine  # the aggregator's default f
     for name, bound in bounds.items():
         if type(bound) is not int or attackers <= bound or edited.changes(name):
             continue

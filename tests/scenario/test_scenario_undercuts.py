@@ -46,6 +46,11 @@ def keys_in_the_way(scenario: Any, changes: dict[str, Any]) -> list[str]:
         (DEMO, {"protocol.participation": 0.5}, "protocol.participation"),
         ("fedavg", {"learning.optimiser.learning_rate": 0.01}, "learning.local_steps.optimiser"),
         ("assurance", {"learning.nominal_parameters": 10**9}, "learning.nominal_flops"),
+        (
+            KRUM | {"protocol.rule.then.params": {}, "contracts.assumed_byzantine": 2},
+            {"adversaries.count": 3},
+            "contracts.assumed_byzantine",
+        ),
         (KRUM, {"adversaries.count": 3}, "protocol.rule.then.params.f"),
         (
             {SCHEDULE: {"name": "cosine", "params": {"steps": 80}}},

@@ -22,7 +22,7 @@ from simdfl.scenario.fields import Path, partition_of_lists
 from simdfl.scenario.keys import DATASET, GROUPS, PARTITION, default_at, describe, is_amount, size_key
 from simdfl.scenario.parsing.locate import Origin, Tree, dotted, path_of, paths_in, read_value
 from simdfl.scenario.parsing.normalise import canonical, respelled, tidy
-from simdfl.scenario.parsing.torch_objects import holds_recipe, implied_by
+from simdfl.scenario.parsing.torch_objects import OUTER, holds_recipe, implied_by
 from simdfl.support.trees import value_at
 
 # Options are reported after the mistakes in the file.
@@ -106,6 +106,8 @@ def baseline_tree(tree: Tree, name: str) -> Tree:
     value: dict[str, Any] = {key: deepcopy(item) for key, item in tree.value.items() if key != "baselines"}
     root = tree.origin(("baselines", name))
     here = Tree(value, {(): root.inside(("baselines", name))})
+    if (rate := (*OUTER, "learning_rate")) in tree.former and (*OUTER, "name") not in tree.former:
+        here.former[rate] = tree.former[rate]  # it decides the optimiser's role
     changes = block_changes(tree, ("baselines", name))
     for change in changes:
         if change.path[:1] == ("baselines",):

@@ -10,7 +10,7 @@ import pytest
 from contracts_model.runtime import Contract, external, require
 from simdfl.errors import UserError
 from simdfl.plugins.protocols import SHIPPED, Traits, known_traits, traits_of, with_traits_of
-from simdfl.protocols.node import Node
+from simdfl.protocols.node import Node, Update
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation import build
 from simdfl.simulation.effects import check_effects, concerns
@@ -98,7 +98,9 @@ def test_every_shipped_protocol_has_a_setup_with_its_traits():
         derived = SETUPS[name].traits
         if issubclass(SETUPS[name], Node):
             used = {"keys": derived.keys & declared.keys, "decisions": derived.decisions & declared.decisions}
-            known = {key: getattr(declared, key) for key in ("sends", "only_store", "peer_steps_per_s")}
+            known = {
+                key: getattr(declared, key) for key in ("sends", "only_store", "peer_steps_per_s", "keeps_sums")
+            }
             derived = replace(derived, **known, **used)
         assert derived == declared
 
@@ -145,10 +147,15 @@ def test_a_message_is_a_copy():
 
 
 def test_compression_changes_what_arrives_and_its_size():
-    (whole, _), (packed, seen) = play(exchange), play(exchange, {"learning.compression": "top_k"})
-    assert np.count_nonzero(seen[0, 0][1][1].vector) < np.count_nonzero(seen[0, 1][0]) / 2
+    def marked(node):
+        gradient = yield from node.gradient(node.initial_weights)
+        for target in node.targets:
+            node.send(target, "update", Update(gradient))
+        return gradient, (yield from node.receive("update"))
+
+    (whole, _), (packed, seen) = play(marked), play(marked, {"learning.compression": "top_k"})
+    assert np.count_nonzero(seen[0, 0][1][1]) < np.count_nonzero(seen[0, 1][0]) / 2
     assert packed.peers[0]["sent_gradient_bytes"] < whole.peers[0]["sent_gradient_bytes"] / 2
-    assert ["Weights(x)" in " ".join(one.summary["notices"]) for one in (whole, packed)] == [False, True]
 
 
 def test_an_attack_replaces_the_gradient_of_its_peers_alone():

@@ -165,7 +165,7 @@ def test_weight_decay_shrinks_the_weights_in_gossip():
 @pytest.mark.parametrize("key", ["learning.optimiser", "learning.local_steps.optimiser"])
 def test_an_optimiser_that_needs_the_loss_is_one_sentence(key):
     with pytest.raises(UserError, match=f"{key}.name: optax:lbfgs cannot step"):
-        world({"learning.local_steps.count": 1, key: {"name": "optax:lbfgs"}})
+        world({"learning.local_steps": {"count": 1, "optimiser.name": "sgd"}, key: {"name": "optax:lbfgs"}})
 
 
 def test_an_optimiser_that_takes_no_schedule_is_one_sentence_whose_cure_works():

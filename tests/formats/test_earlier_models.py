@@ -51,6 +51,10 @@ def nn():
     return pytest.importorskip("torch").nn
 
 
+def local_steps_of(revision):
+    return lambda section, **keywords: make_local_steps(section, **keywords | Rules(revision).of_local_steps)
+
+
 def made(revisions, model, params=(), shape=(6,), n_classes=3, way="jax"):
     """Return the model under each revision."""
     with collecting():
@@ -118,9 +122,7 @@ def test_runs_with_a_users_optimisers_are_audited_as_they_were_made(tmp_path, mo
     for revision in AROUND_LIBRARIES:
         monkeypatch.setattr(manifest, "REVISION", revision)
         monkeypatch.setattr(build, "make_optimiser", partial(make_optimiser, **Rules(revision).of_optimisers))
-        monkeypatch.setattr(
-            build, "make_local_steps", partial(make_local_steps, **Rules(revision).of_local_steps)
-        )
+        monkeypatch.setattr(build, "make_local_steps", local_steps_of(revision))
         run = simdfl.simulate(settings | {"learning.bind_code": True}, baselines=False)
         losses.add(run.figures["loss"])
         folder = run.save(tmp_path / revision)
@@ -225,8 +227,7 @@ def test_a_run_with_the_former_adam_and_a_peers_only_batch_passes_its_audit(tmp_
     losses = set()
     for revision in AROUND_RIGHT_RESULTS:
         monkeypatch.setattr(manifest, "REVISION", revision)
-        former = partial(make_local_steps, **Rules(revision).of_local_steps)
-        monkeypatch.setattr("simdfl.simulation.assembly.training.make_local_steps", former)
+        monkeypatch.setattr("simdfl.simulation.assembly.training.make_local_steps", local_steps_of(revision))
         run = simdfl.simulate(settings, baselines=False)
         losses.add(run.figures["loss"])
         audit = simdfl.audit(run.save(tmp_path / revision), level=2, head=run.head)

@@ -179,5 +179,5 @@ def _make_local_steps(scenario: Scenario, model: Model) -> LocalSteps | None:
         by_stretches=by_stretches,
         rounds=protocol.steps,
         is_interpreted=protocol.arithmetic.name == "portable",
-        **({"keeps_only_batch": True} if dp and dp.unit == "sample" else {}),  # Poisson batches have no last one
+        keeps_only_batch=dp is not None and dp.unit == "sample",  # Poisson batches have no last one
     )

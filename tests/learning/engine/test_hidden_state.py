@@ -113,7 +113,9 @@ def test_a_compression_with_memory_is_refused(kind, protocol):
 )
 def test_an_optimiser_with_memory_is_refused(key, name):
     with pytest.raises(UserError, match=f"{key}.name: .* different steps"):
-        run_small(*JOB, "learning.local_steps.count=2", f"{key}.name={__name__}:{name}")
+        run_small(
+            *JOB, "learning.local_steps={count: 2, optimiser: {name: sgd}}", f"{key}.name={__name__}:{name}"
+        )
 
 
 def test_stateless_ones_give_the_weights_of_their_shipped_equals():

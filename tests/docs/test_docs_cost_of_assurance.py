@@ -61,6 +61,5 @@ def test_a_gradient_escapes_if_it_meets_neither_an_honest_validator_nor_an_hones
 def test_a_cell_is_that_of_todays_code():
     point = {"variants.job": "open_training", "variants.assurance": "2 checkers"}
     run = next(run for run in plan(figure.NAME, 1, 1).runs if run.varied == point)
-    ends_s = [row["finished_s"] for row in build(run.scenario).run().steps]
     kept_s = CELLS.loc[("open_training", "2 checkers"), "step_s"]
-    assert (ends_s[-1] - ends_s[1]) / 10 == pytest.approx(kept_s, rel=0.02)
+    assert build(run.scenario).run().summary["step_s"] == pytest.approx(kept_s, rel=0.02)

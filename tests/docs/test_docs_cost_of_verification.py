@@ -24,14 +24,15 @@ def test_the_page_says_what_the_table_says():
     assert figure.tables(KEPT) == {"costs": linked.removesuffix("\n")}
     assert (KEPT["accuracy"] - KEPT["twin_accuracy"]).abs().max() < 0.014
     assert KEPT["last_ban_step"].max() < 25
-    assert KEPT.query("training == 'btard'")["time_ratio"].max() < figure.CHEAP
+    assert KEPT.query("training == 'btard' and updates == 'whole'")["time_ratio"].max() < 1.1
 
 
 @pytest.mark.parametrize(("n", "updates", "mbps"), list(product(SLOWEST_S, MEGABYTES, (20, 100))))
 def test_a_round_takes_its_computing_and_its_uploads(n, updates, mbps):
     cell, size = CELLS.loc["verified", updates, str(n), f"{mbps} Mbit/s"], MEGABYTES[updates]
     assert 0 < cell["round_s"] - SLOWEST_S[n] - (n - 1) * size * 8 / mbps < 4.5  # at most two blocks
-    twins_s = SLOWEST_S[n] + min((n - 1) * size, (n - 1) / n * (size + 100)) * 8 / mbps
+    sums = 100 if updates == "whole" else 25  # a dense sum of top-k updates has 8 bits a value
+    twins_s = SLOWEST_S[n] + min((n - 1) * size, (n - 1) / n * (size + sums)) * 8 / mbps
     assert cell["twin_round_s"] == pytest.approx(twins_s, abs=0.5)
 
 
@@ -45,17 +46,12 @@ def test_a_calm_partitioned_job_costs_little_more_than_all_reduce(n, mbps):
     assert cell["round_gas"] / whole["round_gas"] == pytest.approx(1.25, abs=0.03)
 
 
-@pytest.mark.parametrize(("n", "mbps"), list(product(SLOWEST_S, (20, 100))))
-def test_the_twin_with_int8_sends_a_quarter_of_an_update_each_way(n, mbps):
-    cell = CELLS.loc["verified", "top-k", str(n), f"{mbps} Mbit/s"]
-    round_s = (cell["once_s"] / 60 + cell["round_s"]) / cell["int8_time_ratio"]
-    assert round_s == pytest.approx(SLOWEST_S[n] + 2 * (n - 1) / n * 25 * 8 / mbps, abs=0.7)
-
-
-def test_only_the_saboteur_causes_fallbacks_or_a_costly_partitioned_job():
+def test_only_the_saboteur_causes_fallbacks_and_with_top_k_on_slow_links_a_costly_partitioned_job():
     rows = KEPT.query("training == 'partitioned'")
     is_sabotaged = rows["peers"].str.contains("saboteur")
-    assert list(rows["fallback_steps"] > 0) == list(is_sabotaged) == list(rows["time_ratio"] > figure.CHEAP)
+    has_a_leaner_twin = (rows["updates"] == "top-k") & (rows["links"] == "20 Mbit/s")
+    assert list(rows["fallback_steps"] > 0) == list(is_sabotaged)
+    assert list(rows["time_ratio"] > figure.CHEAP) == list(is_sabotaged | has_a_leaner_twin)
 
 
 @pytest.mark.parametrize("n", SLOWEST_S)

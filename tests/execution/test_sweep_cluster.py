@@ -175,7 +175,7 @@ def test_a_client_or_a_cluster_serves_and_stays_open(tmp_path):
 
 
 class Managed:
-    """A cluster that a service scales, as dask-gateway's: its address is on the object, and nothing adapts here."""
+    """A cluster that a service scales, as dask-gateway's: the object has the address, and does not adapt."""
 
     asynchronous, security, status = False, None, "running"
 

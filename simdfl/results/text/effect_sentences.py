@@ -154,7 +154,7 @@ class Narrator:
     def unmoved_figure(self, effect: Effect) -> list[float]:
         """Return the two means of a ratio's numerator, if that explains under half of the ratio's gap."""
         runs = self.design.runs
-        if (figure := OWN_FIGURES.get(self.column)) not in runs or effect.gap < margin_of(self.column):
+        if (figure := OWN_FIGURES.get(self.column, "")) not in runs or effect.gap < margin_of(self.column):
             return []
         means = runs.groupby(["point", "run"])[figure].transform("mean").iloc[list(effect.runs)].tolist()
         return means if means[0] < math.exp(effect.gap / 2) * means[1] else []

@@ -220,9 +220,10 @@ def test_an_optimiser_that_failed_on_the_tree_got_a_vector():
 @pytest.mark.slow
 def test_a_run_with_the_former_adam_and_a_peers_only_batch_passes_its_audit(tmp_path, monkeypatch):
     rounds = {"epochs": 1, "drop_last": True, "optimiser": "adam"}
-    shares = [[0], *(list(range(at, at + 70)) for at in range(1, 7))]
+    shares = [[0], *(list(range(at, 301, 6)) for at in range(1, 7))]
     settings = {"peers": 7, "protocol.steps": 2, "beacon.group": "ideal"}
     settings["learning"] = {"model": "logistic", "local_steps": rounds, "partition": shares}
+    settings["learning"]["dataset"] = {"name": "synthetic", "params": {"n_train": 301}}
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)
     losses = set()
     for revision in AROUND_RIGHT_RESULTS:

@@ -45,7 +45,7 @@ def loss_without_rule(outputs, targets):
 
 
 def optimiser_without_rule(learning_rate):
-    return optax.stateless(lambda gradient, _: jnp.arctan(gradient))
+    return optax.stateless(lambda gradient, _: jax.tree.map(jnp.arctan, gradient))
 
 
 def walk(optimiser):
@@ -56,9 +56,8 @@ def walk(optimiser):
 
 
 @pytest.mark.parametrize("name, params, rate", OPTIMISERS)
-@pytest.mark.filterwarnings("ignore::simdfl.notices.SimdflNotice")  # LAMB without a model
 def test_an_optimiser_steps_as_in_optax_and_is_lowered(name, params, rate):
-    plain = make_optimiser(name, params, rate)
+    plain = make_optimiser(name, params, rate, forms=("flat",))
     interpreted = replace(plain, is_interpreted=True)
     got, wanted = walk(interpreted), walk(plain)
     assert jax.tree.structure(got) == jax.tree.structure(wanted)
@@ -77,9 +76,8 @@ def test_a_staircase_drops_exactly_at_its_steps(every):
     np.testing.assert_allclose(portable(rate)(steps), 0.5 ** (steps // every), rtol=1e-6)
 
 
-@pytest.mark.filterwarnings("ignore::simdfl.notices.SimdflNotice")  # LAMB without a model
 def test_steps_in_lanes_have_the_bits_of_a_single_step():
-    optimiser = make_optimiser("optax:lamb", {}, 0.1, is_interpreted=True)
+    optimiser = make_optimiser("optax:lamb", {}, 0.1, is_interpreted=True, forms=("flat",))
     state, engine = optimiser.init(START), StepEngine(optimiser, 3)
     handles = [engine.request(Known(gradient), state, START) for gradient in GRADIENTS[:2]]
     for handle, gradient in zip(handles, GRADIENTS):

@@ -19,6 +19,7 @@ from simdfl.results.report.write import render_run
 from simdfl.results.storage.collecting import collect
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.text.data_sheet import overview_sheet
+from simdfl.results.text.model_sheets import score_name
 from simdfl.results.text.summary import summary_text
 from simdfl.scenario import load
 from simdfl.scenario.from_python import load_given
@@ -52,6 +53,7 @@ def test_the_summary_has_samples_shape_range_and_classes(public):
     assert "training 40 6 × 7 × 3 -1.25 to 3.75 2 of 2" in words
     assert f"test 20 6 × 7 × 3 {X[20:].min():.3g} to {X[20:].max():.3g} 2 of 2" in words
     assert "Classes: <b>cat</b>, dog $x$." in words
+    assert score_name(read_folder(public)) == "training accuracy"
     assert "tested_on_training" in {notice.code for notice in read_folder(public).notices}
 
 

@@ -62,7 +62,8 @@ def learning_picture(tables: RunTables) -> Picture:
         draw_steps(axes, tables, "attack_success")
     draw_steps(left, tables, "accuracy")
     draw_steps(timed, tables, "accuracy", over_time=True)
-    name = score_name(tables).capitalize()
+    name = score_name(tables)
+    name = name[0].upper() + name[1:]
     timed.set_title(f"{name} over time")
     draw_steps(right, tables, "loss")
     if len(steps) and steps["loss"].max() > 20.0 * max(steps["loss"].median(), 1e-9):

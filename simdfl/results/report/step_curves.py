@@ -8,7 +8,6 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
-from simdfl.notices import as_notice
 from simdfl.results.metrics.snapshots import frame_over_time
 from simdfl.results.report.drawing import (
     BLUE,
@@ -22,7 +21,7 @@ from simdfl.results.report.drawing import (
     step_start_s,
 )
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.model_sheets import is_regression
+from simdfl.results.text.model_sheets import is_regression, is_tested_on_training
 
 ATTACKED_COLOURS = (RED, PALETTE[1], PALETTE[9])
 CALM_COLOURS = (PALETTE[6], PALETTE[8], PALETTE[3], PALETTE[5])
@@ -48,7 +47,7 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
     title, unit, factor = figures.get(column, (column, column, 1.0))
     if tables.figures(tables.main).get("shared_accuracy") is not None:
         title = title.replace("on the test set", "of the clients' own models")
-    elif any(as_notice(notice).code == "tested_on_training" for notice in tables.notices):
+    elif is_tested_on_training(tables):
         title = title.replace("test set", "training set")
     starts = {}
     evaluated = tables.frames["steps"].dropna(subset=[column])["step"]

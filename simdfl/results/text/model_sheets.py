@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 from simdfl.errors import on_one_line
+from simdfl.notices import as_notice
 from simdfl.results.metrics.columns import BREAKDOWN
 from simdfl.results.metrics.measures import measure_of
 from simdfl.results.sheet import Sheet
@@ -22,7 +23,13 @@ def is_regression(tables: RunTables) -> bool:
 
 def score_name(tables: RunTables) -> str:
     """Return what the column ``accuracy`` holds."""
-    return "R²" if is_regression(tables) else "accuracy"
+    name = "R²" if is_regression(tables) else "accuracy"
+    return f"training {name}" if is_tested_on_training(tables) else name
+
+
+def is_tested_on_training(tables: RunTables) -> bool:
+    """Return whether all test samples are trained on."""
+    return any(as_notice(notice).code == "tested_on_training" for notice in tables.notices)
 
 
 def score(tables: RunTables, value: float | None) -> str:

@@ -130,13 +130,16 @@ def _write_all(folder: Path, loaded: Loaded, results: dict[str, RunResult], tabl
     if loaded.baseline_of is not None:
         private += private_inputs(loaded.baseline_of)
     scenario = without_inputs(with_graph_as_file(loaded.scenario), private)
+    main = next(iter(results.values()))
+    batch_size = main.settings.get("learning.batch_size", scenario.learning.batch_size)  # it may be a loader's
+    learning = scenario.learning.model_copy(update={"batch_size": batch_size})
+    scenario = scenario.model_copy(update={"learning": learning})
     (folder / SCENARIO).write_text(published(scenario, loaded.derived), encoding="utf-8")
     copy_files(scenario.model_dump(), folder)
     (folder / SUMMARY).write_text(summary_text(tables), encoding="utf-8")
     for name, table in tables.tables.items():
         with pa.OSFile(str(folder / f"{name}.parquet"), "w") as file:  # pyarrow would take s3:run for an address
             parquet.write_table(table, file)
-    main = next(iter(results.values()))
     write_publication(folder, main)
     for name, result in results.items():
         if result.timeline is not None:

@@ -74,9 +74,11 @@ def test_dp_sgd_refuses_weights():
 
 
 @pytest.mark.parametrize(("stated", "size"), [({}, 8), ({"learning.batch_size": 32}, 32)])
-def test_the_batch_size_is_the_loaders_unless_one_is_stated(stated, size):
+def test_the_batch_size_is_the_loaders_unless_one_is_stated(stated, size, tmp_path):
     run = simdfl.simulate(JOB | stated | {"learning.dataset": (balancing(8), tools.DataLoader(SAMPLES, 500))})
     assert run.settings["learning.batch_size"] == size
+    run.save(tmp_path / "run")
+    assert f"batch_size: {size}\n" in (tmp_path / "run" / "scenario.yaml").read_text()
 
 
 def test_loaders_of_several_batch_sizes_need_a_stated_one():

@@ -234,3 +234,16 @@ def test_a_run_with_the_former_adam_and_a_peers_only_batch_passes_its_audit(tmp_
         audit = simdfl.audit(run.save(tmp_path / revision), level=2, head=run.head)
         assert audit.verdict == "clean", audit
     assert len(losses) == 2
+
+
+@pytest.mark.parametrize(("name", "b2"), [("adam", 0.999), ("adamw", 0.95)])
+def test_local_adam_subtracted_rounded_powers_from_one(name, b2):
+    def first_step(revision):
+        section = LocalStepsConfig(count=1, optimiser={"name": name, "learning_rate": 1.0})
+        rule, ones = local_steps_of(revision)(section).optimiser.rule, np.ones(1, np.float32)
+        return rule.update(ones, rule.init(ones), ones)[0].item()
+
+    f = np.float32
+    mean, square = f(1 - 0.9) * (1 / (1 - f(0.9))), f(1 - b2) * (1 / (1 - f(b2)))
+    assert first_step(SPARE_STEPS) == -mean / (np.sqrt(square) + f(1e-8)) != -1
+    assert first_step(RIGHT_RESULTS) == -1

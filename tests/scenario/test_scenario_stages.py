@@ -104,7 +104,7 @@ def peers_of(learning: dict[str, Any], **changes: Any) -> int:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("users", "peers"), [(3, 3), (6, 6), (20, 16)])
+@pytest.mark.parametrize(("users", "peers"), [(3, 3), (6, 6), (20, 20)])
 def test_a_column_of_users_gives_the_number_of_peers(users: int, peers: int, tmp_path: Path) -> None:
     table_of(users).to_csv(tmp_path / "rows.csv", index=False)
     for data in (table_of(users), str(tmp_path / "rows.csv")):

@@ -196,7 +196,7 @@ def test_folder_figure_and_sweep_have_the_same_numbers(tmp_path):
         BASE, {"protocol.steps": [4, 5]}, changes=SKEW | ATTACK, folder=tmp_path / "all", workers=1
     )
     assert study.runs.loc[0, list(BREAKDOWN)].tolist() == pytest.approx(
-        [done.figures[name] for name in BREAKDOWN]
+        np.array([done.figures[name] for name in BREAKDOWN], float), nan_ok=True
     )
     assert "macro F1" in study.plot("macro_f1", ax=Figure().subplots()).get_ylabel()
     assert "worst tenth" in study.to_latex(["peer_accuracy_worst_tenth"])

@@ -33,7 +33,7 @@ def pair(size):
 
 
 def frame(size):
-    return pd.DataFrame({"a": np.arange(size), "label": np.arange(size) % 2})
+    return pd.DataFrame({"a": np.arange(size) + 0.5, "label": np.arange(size) % 2})
 
 
 def data(make):

@@ -9,8 +9,8 @@ from scipy.stats import false_discovery_control, ttest_rel
 from simdfl.results.sweeps.design import design_of
 from simdfl.results.sweeps.effects import CLEAR, SMALL, UNCLEAR, effects
 from simdfl.results.sweeps.estimates import drawable
-from simdfl.results.sweeps.significance import _adjusted
-from tests.results.made_up_sweeps import sweep_of, verdicts
+from simdfl.results.sweeps.significance import _adjusted, _holm_level
+from tests.results.made_up_sweeps import answer_on, sweep_of, verdicts
 
 PROTOCOL, UPLINK, LATENCY = "protocol.name", "network.uplink_mbps", "network.latency_ms"
 
@@ -170,3 +170,24 @@ def test_no_gap_is_clear_whose_means_point_the_other_way():
     """Most seeds take half the time, and one takes so long that the mean is higher."""
     tables = sweep_of(["a"], {(0,): {"step_s": [2.0] * 29 + [100.0]}, (1,): {"step_s": [1.0] * 29 + [200.0]}})
     assert verdicts(tables, "step_s") == {("", "a"): UNCLEAR}
+
+
+def test_settings_that_train_alike_are_no_further_seeds():
+    """SciPy's paired test of the three seeds gives p = 0.08, however often the links repeat them."""
+    seeds = {"P": [0.72, 0.8, 0.82], "Q": [0.82, 0.84, 0.87]}
+    points = {(name, ms): {"accuracy": seeds[name]} for name in seeds for ms in range(12)}
+    assert verdicts(sweep_of([PROTOCOL, LATENCY], points))[None, "protocol"] == UNCLEAR
+
+
+@pytest.mark.parametrize(
+    ("p_values", "passing"), [([0.02, 0.5], 0), ([0.01, 0.02], 2), ([0.001, 0.02, 0.021], 1)]
+)
+def test_axes_share_the_level_by_holm_s_procedure(p_values, passing):
+    assert sum(p <= _holm_level(p_values) for p in p_values) == passing
+
+
+def test_methods_are_compared_at_the_base_before_a_condition_that_widens_their_gap():
+    step_s = {("base", "base"): (1, 2), ("loss high", "loss"): (1, 8)}
+    points = {(*at, name): {"step_s": [own] * 3} for at in step_s for name, own in zip("PQ", step_s[at])}
+    sentence = answer_on(sweep_of(["condition", "factor", PROTOCOL], points), "step").sentence
+    assert sentence.startswith("At the base, the time of a step is 2 s for Q against 1 s for P")

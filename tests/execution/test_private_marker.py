@@ -36,8 +36,8 @@ MARKERS = [
 Y = np.arange(40) % 2
 X = np.column_stack([np.linspace(0, 1, 40) ** 2, Y])
 X[::3] = NUMBER
-# The column "ward" has the spellings and the leading digit at which a notice quotes its cells.
-TABLE = pd.DataFrame({"a": X[:, 0], "b": X[:, 1], "ward": [WORD, WORD.upper()] * 20, "label": Y})
+# The column "ward" has the leading digit at which a notice quotes its cells.
+TABLE = pd.DataFrame({"a": X[:, 0], "b": X[:, 1], "ward": [WORD, f"{WORD.upper()}-2"] * 20, "label": Y})
 CSV = TABLE.to_csv(index=False)
 PRIVATE = {"learning.privacy.data": "private"}
 PUBLIC = {

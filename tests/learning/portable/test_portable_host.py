@@ -120,7 +120,7 @@ def test_other_methods_are_refused_by_name():
 
 @pytest.mark.parametrize(
     "name, params",
-    [("iid", {}), ("dirichlet", {"alpha": 1e-3}), ("classes", {}), ("gamma_similarity", {})],
+    [("iid", {}), ("dirichlet", {"alpha": 1e-3, "min_samples": 0}), ("classes", {}), ("gamma_similarity", {})],
 )
 @pytest.mark.filterwarnings("ignore:learning.partition")
 def test_every_drawn_partition_deals_out_all_samples(name, params):

@@ -9,7 +9,7 @@ from simdfl.scenario import load
 @pytest.mark.parametrize("data", ["public", "private"])
 def test_a_table_is_copied_only_if_it_is_public(data, tmp_path):
     table = tmp_path / "patients.csv"
-    table.write_text("age,sick\n" + "".join(f"{age},{age % 2}\n" for age in range(120)))
+    table.write_text("age,sick\n" + "".join(f"{age}.5,{age % 2}\n" for age in range(120)))
     learning = {
         "dataset": {"name": "table", "params": {"file": str(table), "label": "sick"}},
         "privacy.data": data,

@@ -291,15 +291,16 @@ class ReadsLoss(Node):
 
 def test_an_own_protocol_pays_for_each_gradient():
     assert run({"protocol.name": TwoGradients}).peers[1]["epsilon"] == epsilon(0.5, 12)
-    summary = run({"protocol.name": TwoGradients} | BUDGET).summary
-    assert summary["epsilon"] > 4
-    assert any(f"exceeds {DP}.epsilon" in notice for notice in summary["notices"])
+    stopped = build(scenario({"protocol.name": TwoGradients} | BUDGET)).run()
+    assert stopped.summary["epsilon"] <= BUDGET[f"{DP}.epsilon"]
+    assert f"has spent {DP}.epsilon" in stopped.outcome
 
 
 @pytest.mark.parametrize(("changes", "units"), [({}, 60), (CLIENT, 4)])
-def test_a_delta_of_one_unit_in_all_gets_a_notice(changes, units):
-    notices = (build(scenario(changes | {f"{DP}.delta": share / units})).notices for share in (0.99, 1))
-    assert [f"{DP}.delta" in str(said) for said in notices] == [False, True]
+def test_a_delta_of_one_unit_in_all_is_refused(changes, units):
+    build(scenario(changes | {f"{DP}.delta": 0.99 / units}))
+    with pytest.raises(UserError, match=f"{DP}.delta"):
+        build(scenario(changes | {f"{DP}.delta": 1 / units}))
 
 
 @pytest.mark.extended

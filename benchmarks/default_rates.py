@@ -27,7 +27,7 @@ RECIPES: dict[str, dict[str, Any]] = {
     "gradients, `adam`": {"learning.optimiser": "adam"},
     "local steps, nothing stated": ROUNDS,
     "local `sgd` (FedAvg)": LOCAL_SGD,
-    "local `momentum`": ROUNDS | {"learning.local_steps.optimiser": "momentum"},
+    "local `adamw`": ROUNDS | {"learning.local_steps.optimiser": "adamw"},
     "local `sgd`, outer `momentum` (FedAvgM)": LOCAL_SGD | {"learning.optimiser": "momentum"},
     "local `sgd`, outer `fedadam`": LOCAL_SGD | {"learning.optimiser": "fedadam"},
     "outer `momentum` with `nesterov` (DiLoCo)": ROUNDS

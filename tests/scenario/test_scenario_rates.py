@@ -11,7 +11,7 @@ from simdfl.scenario.rates import optimisers_of, unusable_rates
 
 OUTER, LOCAL = "learning.optimiser", "learning.local_steps.optimiser"
 ROUNDS = {"learning.local_steps.count": 5}
-AVERAGE, USUAL_LOCAL = ("sgd", 1), ("adamw", 0.01)
+AVERAGE, USUAL_LOCAL = ("sgd", 1), ("momentum", 0.05)
 NESTEROV = {"name": "momentum", "params": {"nesterov": True}}
 
 
@@ -49,8 +49,8 @@ def recipe(scenario):
         (ROUNDS | {OUTER: {"name": "sgd", "learning_rate": 1}}, [USUAL_LOCAL, AVERAGE]),
         (ROUNDS | {OUTER: {"name": "sgd", "learning_rate": 0}}, [USUAL_LOCAL, ("sgd", 0)]),
         (ROUNDS | {OUTER: "fedyogi"}, [USUAL_LOCAL, ("fedyogi", 0.03)]),
-        (ROUNDS | {OUTER: NESTEROV}, [USUAL_LOCAL, ("momentum", 0.7)]),
-        (ROUNDS | {OUTER: {"learning_rate": 0.4, "params": {"beta": 0.5}}}, [USUAL_LOCAL, ("momentum", 0.4)]),
+        (ROUNDS | {OUTER: NESTEROV}, [("adamw", 0.01), ("momentum", 0.7)]),
+        (ROUNDS | {OUTER: {"learning_rate": 0.4, "params": {"beta": 0.5}}}, [("adamw", 0.01), ("momentum", 0.4)]),
     ],
 )
 def test_what_is_left_open_suits_the_optimiser_and_its_role(stated, expected):

@@ -99,3 +99,16 @@ def test_a_bare_job_learns_and_has_no_warning(protocol):
     result = simdfl.simulate({"protocol.name": protocol}, twin=False)
     assert [notice for notice in result.notices if notice.is_warning] == []
     assert result.figures["accuracy"] > 0.9
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_default_local_steps_learn_on_very_skewed_data(seed):
+    """A local Adam ends between 13 and 59 % here."""
+    skewed = {
+        "model": "logistic",
+        "local_steps": {"count": 5},
+        "partition": {"name": "dirichlet", "params": {"alpha": 0.05}},
+    }
+    job = {"protocol": {"name": "parameter_server", "steps": 25}, "peers.count": 8, "learning": skewed}
+    assert simdfl.simulate(job, seed=seed).figures["accuracy"] > 0.85

@@ -81,6 +81,21 @@ def assign_roles(tree: Tree, former: Mapping[Path, Any]) -> None:
         tree.origins = tree.origins | moved
     if not outer.get("params"):  # these are momentum's
         outer.setdefault("name", "sgd")
+    if rounds.get("optimiser", {}) == {} and _suits_local_momentum(tree.value):
+        rounds["optimiser"] = {"name": "momentum"}
+
+
+def _suits_local_momentum(settings: dict[str, Any]) -> bool:
+    """Return whether a small model's peers are averaged, and so train with momentum in place of AdamW.
+
+    Adam scales up the small gradients of the classes that a peer lacks. On skewed data, the peers' updates then
+    cancel. Transformers need it nevertheless, and an outer momentum is not to be doubled by a local one.
+    """
+    outer = value_at(settings, OUTER)
+    name = str(outer.get("name"))
+    only_averages = name.startswith("fed") or (name == "sgd" and not outer.get("params"))
+    is_small = (value_at(settings, MODEL) or default_at(MODEL)) in SMALL_MODELS
+    return only_averages and is_small and value_at(settings, (*ROUNDS, "moments")) != "rescaled"
 
 
 def _vary_apart(tree: Tree, former: Mapping[Path, Any]) -> bool:

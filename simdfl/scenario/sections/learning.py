@@ -145,7 +145,9 @@ class LocalOptimiserConfig(Section):
     """How a peer makes its own steps."""
 
     name: Registered = Field(
-        default="adamw", description="Optimiser: a registered name, or your own as module:Name."
+        default="adamw",
+        description="Optimiser: a registered name, or your own as module:Name. If nothing of it is stated, "
+        "logistic, mlp and cnn take momentum, unless the outer optimiser has one.",
     )
     learning_rate: Positive = Field(
         default=0.001,

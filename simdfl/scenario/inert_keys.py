@@ -137,10 +137,13 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
 
 
 def idle_keys(scenario: Scenario) -> Iterator[Idle]:
-    """Yield those inert keys that belong to the scenario's question; a graph may say what happens anyway."""
-    as_it_is = ("complete", "star") if protocol_traits(scenario).is_star else ("complete",)
+    """Yield those inert keys that belong to the scenario's question.
+
+    A complete topology says what happens anyway, and nobody takes a server for an overlay.
+    """
+    is_graph_harmless = protocol_traits(scenario).is_star or scenario.topology.name == "complete"
     for key, words in inert_keys(scenario):
-        if is_within(key, ASKING) and not (key == "topology.name" and scenario.topology.name in as_it_is):
+        if is_within(key, ASKING) and not (is_graph_harmless and is_within(key, ["topology"])):
             yield Idle(key, f"{key} has no effect {words.removesuffix(REDRAWS)}", _way_out(scenario, key))
 
 
@@ -148,8 +151,7 @@ def _way_out(scenario: Scenario, key: str) -> str:
     """Return the cure for a key that no run uses."""
     traits = protocol_traits(scenario)
     if is_within(key, ["topology"]):
-        instead = "protocol.name: gossip_sgd" if traits.is_star else "network.routing: overlay"
-        return f"leave it out, or set {instead}"
+        return "leave it out, or set network.routing: overlay"
     user = None if traits.uses(key) else protocol_for(key) or Protocol().name
     return f"leave it out, or set protocol.name: {user}" if user else "leave it out"
 

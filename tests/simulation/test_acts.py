@@ -85,8 +85,9 @@ def test_an_own_attack_that_changes_its_argument_has_acted() -> None:
 
 
 def test_the_summary_opens_with_an_attack_that_never_acted_and_claims_no_robustness() -> None:
-    late = {"adversaries": [{"name": "sign_flip", "count": 1, "start_step": 4}]}
-    text = opening(simdfl.simulate(SMALL | late | {"baselines": {"plain": {"protocol.name": "all_reduce"}}}))
+    idle = {"adversaries": [{"name": "sign_flip", "count": 1, "start_step": 4}]}
+    baselines = {"plain": {"protocol.name": "all_reduce"}, "longer": {"protocol.steps": 5}}
+    text = opening(simdfl.simulate(SMALL | idle | {"baselines": baselines}))
     assert "sign_flip" in text.partition(". ")[0]
     assert "never acted" in text.partition(". ")[0]
     assert "same attack" not in text
@@ -95,7 +96,7 @@ def test_the_summary_opens_with_an_attack_that_never_acted_and_claims_no_robustn
 
 def test_the_summary_tells_an_idle_group_from_one_that_acted() -> None:
     groups = [{"name": "sign_flip", "count": 1}, {"name": "gaussian", "count": 1, "start_step": 9}]
-    baselines = {"median": {"protocol.rule": "median"}}
+    baselines = {"median": {"protocol.rule": "median"}, "longer": {"protocol.steps": 10}}
     text = opening(
         simdfl.simulate(SMALL, {"protocol.name": "all_reduce", "adversaries": groups, "baselines": baselines})
     )
@@ -132,8 +133,8 @@ def test_findings_open_with_the_runs_whose_attack_never_acted() -> None:
 
 
 def test_findings_name_a_varied_key_without_effect() -> None:
-    study = simdfl.vary(SMALL | {"protocol.name": "all_reduce"}, {"protocol.clip_radius": [2, 3]}, seeds=1)
-    assert any("protocol.clip_radius has no effect in 2" in finding for finding in study.findings)
+    study = simdfl.vary(SMALL | {"protocol.name": "all_reduce"}, {"chain.block_time_s": [2, 3]}, seeds=1)
+    assert any("chain.block_time_s has no effect in 2" in finding for finding in study.findings)
 
 
 class ByTheClock(Node):

@@ -38,7 +38,7 @@ CASES = [
         {"protocol.name": "btard", "protocol.validators": 1, "peers.count": 7},
     ),
     (ALL_REDUCE | {"topology": "ring"}, "topology.name", {"network.routing": "overlay"}),
-    ({"protocol.name": PlainFedAvg, "topology": "ring"}, "topology.name", GOSSIP),
+    ({"protocol.name": PlainFedAvg, "learning.initial_spread": 1}, "learning.initial_spread", GOSSIP),
     (ALL_REDUCE | {"protocol.clip_radius": 2}, "protocol.clip_radius", {"protocol.name": "verified"}),
     ({"learning.worker_momentum": 0.9}, "learning.worker_momentum", SERVER),
     (
@@ -87,9 +87,9 @@ def test_a_key_that_tunes_a_missing_part_is_only_a_fact():
     assert [(notice.code, notice.is_warning) for notice in run.notices] == [("inert_key", False)]
 
 
-def test_a_topology_may_say_what_happens_anyway():
+def test_a_topology_that_misleads_nobody_is_accepted():
     check(SMALL | ALL_REDUCE | {"topology": "complete"})
-    check(SMALL | SERVER | {"topology": "star"})
+    check(SMALL | SERVER | {"topology": "ring"})
 
 
 def test_a_changed_protocol_inherits_the_keys_of_the_file_but_no_changed_one():

@@ -126,7 +126,8 @@ def test_its_rounds_take_as_long():
 @pytest.mark.parametrize("form", ["method", "closure"])
 @pytest.mark.parametrize("changes", [{}, FLIP, attack("alie"), attack("label_flip"), TOP_K], ids=str)
 def test_an_attack_acts_on_the_declared_update_of_own_local_steps(form, changes):
-    ours, theirs = run(ByHand, FULL, changes, form=form), run("parameter_server", FULL, ROUNDS, changes)
+    ours = run(ByHand, FULL, changes, form=form)
+    theirs = run("parameter_server", FULL, ROUNDS, changes, {"protocol.download": "weights"})
     np.testing.assert_allclose(ours.params, theirs.params, atol=2e-3 if changes is TOP_K else 1e-5)
     assert {row["gradients_computed"] for row in ours.peers} == {STEPS * LOCAL_STEPS}
     assert "self.update" not in notices(ours)

@@ -357,7 +357,7 @@ def test_what_replays_cannot_protect_is_refused_with_the_cure(change, cure):
     [
         ((), "protocol.replay_steps"),
         (("learning.local_steps={count: 2, optimiser: {name: sgd}}",), "protocol.replay_steps"),
-        ((TOP_K, "protocol.name=all_reduce"), "protocol.replay_steps"),
+        ((TOP_K, "protocol.name=parameter_server"), "protocol.replay_steps"),
         ((ROUNDS, "learning.local_steps.moments=rescaled"), "learning.local_steps.moments"),
     ],
 )

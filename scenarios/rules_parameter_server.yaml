@@ -15,13 +15,8 @@ protocol:
     then:
       name: krum
 
-# Sixteen peers in a random overlay of degree six.
 peers:
   count: 16
-topology:
-  name: random_regular
-  params:
-    degree: 6
 
 # Four of them, drawn at random, pull the other way.
 adversaries:

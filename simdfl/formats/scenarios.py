@@ -75,14 +75,21 @@ def _free_former_defaults(settings: Settings) -> None:
     gossip = value_at(settings, ("protocol", "gossip"))
     if not settings.keys() >= SECTIONS or value_at(gossip, ["order"]) in (None, "auto"):
         return
-    protocols = str([value_at(settings, ("protocol", "name")), settings.get("baselines")])
-    gossips = any(name in protocols and traits.uses("protocol.gossip.order") for name, traits in SHIPPED.items())
-    if gossip["order"] == "combine_and_adapt" and not gossips:
+    if gossip["order"] == "combine_and_adapt" and not _mixes_in_order(value_at(settings, ("protocol", "name"))):
         gossip["order"] = "auto"
+        baselines = settings.get("baselines")
+        for block in baselines.values() if isinstance(baselines, dict) else ():
+            if isinstance(block, dict) and _mixes_in_order(block) and "order" not in str(block):
+                block["protocol.gossip.order"] = "combine_and_adapt"
     if value_at(dp := value_at(settings, ("learning", "privacy", "dp")), ["delta"]) == 1e-5:
         dp["delta"] = None
     fill_empty_shares(settings["learning"])
     _accept_guesses(settings["learning"])
+
+
+def _mixes_in_order(naming: Any) -> bool:
+    """Return whether a protocol's name, or a baseline's block, names one that reads the order of gossip."""
+    return any(name in str(naming) and traits.uses("protocol.gossip.order") for name, traits in SHIPPED.items())
 
 
 def _accept_guesses(learning: Any) -> None:

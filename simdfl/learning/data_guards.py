@@ -12,6 +12,7 @@ from dataclasses import replace
 import numpy as np
 
 from simdfl.data.dataset import Dataset
+from simdfl.data.doubts import refuse_guess
 from simdfl.data.sparse_rows import SparseRows
 from simdfl.data.splitting import TESTED_ON_TRAINING
 from simdfl.notices import CONSTANT_INPUTS, Notice, notify
@@ -47,10 +48,16 @@ def data_notices(data: Dataset) -> Iterator[Notice]:
             return
 
 
-def without_trained_samples(data: Dataset) -> Dataset:
+def without_trained_samples(data: Dataset, is_private: bool = False) -> Dataset:
     """Return a data set without the test samples that occur in training, if far more do than chance explains.
 
     If all do, the user tests on the training samples, and the data stay as they are.
+
+    Raises
+    ------
+    UserError
+        If too few would remain, or if the data are private: the size of the test set would then count members
+        of the training set.
     """
     x_train, x_test = _sketched(data.x_train), _sketched(data.x_test)
     trained, tested = _both_probes(x_train, x_test)
@@ -61,7 +68,12 @@ def without_trained_samples(data: Dataset) -> Dataset:
         return data
     fresh = np.flatnonzero(~np.isin(_hashes(_as_rows(x_test)), _hashes(_as_rows(x_train))))
     if not len(fresh):
-        notify(TESTED_ON_TRAINING)
+        if not is_private:
+            notify(TESTED_ON_TRAINING)
+        return data
+    if is_private or len(fresh) < min(FEWEST_COMPARED, len(x_test) / 2):
+        refuse_guess(f"{KEY}: many test samples also occur in training; give test data that are not trained on")
+    if is_private:
         return data
     notify(
         f"{KEY}: the scores are those of the {len(fresh):,} test samples that do not occur in training; the "

@@ -26,8 +26,8 @@ MULTIPLICATIONS = 2_500
 SATURATED = 0.01
 """The share of an update's entries beyond the range from which the run says so."""
 FIRST_RANGE = 8.0
-HEADROOM = 16.0
-"""A derived range is at least this multiple of every earlier aggregate's largest entry, as clients differ."""
+WIDENING = 16.0
+"""The factor on a derived range of which an aggregate fills over half; a minority of attackers cannot do that."""
 MOST_RANGE = 1e30
 
 
@@ -71,8 +71,8 @@ class SecureAggregation(Node):
     bits : int
         Width to which an entry of an update is rounded, stochastically.
     range : float, optional
-        Entries are cut off at plus or minus this value. By default it begins at 8, and the server raises it to
-        16 times the largest entry of any aggregate, so it discloses nothing that the server has not learned.
+        Entries are cut off at plus or minus this value. By default it begins at 8, and the server widens it
+        sixteenfold whenever an aggregate fills over half of it. So it discloses nothing more of any client.
     bucket_size : int, optional
         The least number of clients in a bucket; they are drawn anew in each step. By default there is one bucket.
 
@@ -218,8 +218,8 @@ class SecureAggregation(Node):
             if means:
                 aggregate = yield from self.aggregate(means, expected=len(drawn))
                 x = self.descend(x, aggregate)
-                if self.range is None:
-                    bound = min(max(bound, HEADROOM * float(np.abs(aggregate).max())), MOST_RANGE)
+                if self.range is None and np.abs(aggregate).max() > bound / 2:
+                    bound = min(WIDENING * bound, MOST_RANGE)
             self.finish(x, skipped=not means)
 
     def draw_buckets(self, bound: float) -> list[Bucket]:

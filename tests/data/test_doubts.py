@@ -13,13 +13,26 @@ from tests.data.loaders.image_files import load, scenario_of
 TABLE = pd.DataFrame({"dose": np.sqrt(np.arange(100) + 0.5), "label": np.arange(100) % 2})
 
 
-@pytest.mark.parametrize("kinds", [3, 100])
+@pytest.mark.parametrize("kinds", [11, 100])
 def test_numbers_with_units_are_neither_categories_nor_left_out(kinds):
     table = TABLE.assign(weight=[f"{row % kinds} kg" for row in range(100)])
     with pytest.raises(UserError, match=r"'weight' holds texts such as '0 kg'"):
         load(table)
     assert load(table, categorical="weight")[0].feature_names == ("dose", "weight")
     assert load(table, ignore="weight")[0].feature_names == ("dose",)
+
+
+@pytest.mark.parametrize("values", [["1st", "2nd", "3rd"], ["3G", "4G", "5G"], ["36 months", "60 months"]])
+def test_a_few_numbers_with_letters_are_categories(values):
+    assert load(TABLE.assign(kind=np.resize(values, 100)))[0].input_shape == (1 + len(values),)
+
+
+def test_series_and_counts_are_not_taken_for_pixels():
+    rng, labels = np.random.default_rng(0), np.arange(100) % 2
+    counts = rng.integers(0, 9, (100, 70)).astype(float)
+    counts[:, 0] = np.resize([255, 3], 100)
+    for x in (40 * rng.random((100, 24, 6)), counts, counts * np.append(1, np.full(69, 0.3))):
+        assert load((x, labels))[0].x_train.max() > 39
 
 
 def test_ranges_are_categories():

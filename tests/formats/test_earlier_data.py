@@ -367,7 +367,7 @@ def test_no_refusal_of_a_guess_hits_a_stored_run(revision):
         ("table", {"file": saved("cut.csv", table().to_csv(index=False)[:-2])}),
         ("table", {"file": [saved(f"{site}.csv", table()) for site in ("bern", "val_gardena")]}),
         (table(["Red", "red"]), {}),
-        (table(weight=np.resize(["1 kg", "2 kg"], 40)), {}),
+        (table(weight=[f"{row % 12} kg" for row in range(40)]), {}),
         (pd.DataFrame({"n": range(40), "label": Y % 2}), {}),
         ((np.arange(40 * 36).reshape(40, 6, 6), Y % 2), {}),
     ]:

@@ -6,6 +6,8 @@ import numpy as np
 import pytest
 
 from simdfl.data.dataset import Dataset, load_digits
+from simdfl.data.doubts import guessing
+from simdfl.errors import UserError
 from simdfl.learning import data_guards
 from simdfl.notices import collecting
 
@@ -39,6 +41,22 @@ def test_only_test_samples_that_are_not_trained_on_are_scored(rng):
     assert np.array_equal(data.y_test, given.y_test[51:])
     assert np.array_equal(data.test_users, np.arange(51, 250))
     assert "the 199 test samples" in said[0]
+
+
+def test_a_few_remaining_test_samples_give_no_score(rng):
+    x = rng.random((1000, 50))
+    with pytest.raises(UserError, match="also occur in training"):
+        notices(x[:999], x[900:])
+
+
+def test_no_count_of_private_samples_is_told(rng):
+    x = rng.random((1000, 50))
+    with pytest.raises(UserError, match=r"^\D*$"):
+        data_guards.without_trained_samples(dataset(x[:960], x[900:]), is_private=True)
+    with collecting() as said, guessing():
+        data = data_guards.without_trained_samples(dataset(x[:960], x[900:]), is_private=True)
+        data_guards.without_trained_samples(dataset(x, x[900:]), is_private=True)
+    assert (len(data.x_test), said) == (100, [])
 
 
 def test_a_leak_is_found_among_more_samples_than_are_probed_or_hashed_at_once(rng, monkeypatch):

@@ -45,6 +45,7 @@ def recipe(scenario):
         (ROUNDS | {OUTER: "sgd"}, [("sgd", 0.1), AVERAGE]),
         (ROUNDS | {OUTER: {"name": "adam", "learning_rate": 0.02}}, [("adam", 0.02), AVERAGE]),
         (ROUNDS | {OUTER: {"learning_rate": 0.02}}, [("momentum", 0.02), AVERAGE]),
+        (ROUNDS | {OUTER: {"name": "optax:adadelta", "learning_rate": 1}}, [("optax:adadelta", 1), AVERAGE]),
         # unless it is a server's.
         (ROUNDS | {OUTER: {"name": "sgd", "learning_rate": 1}}, [USUAL_LOCAL, AVERAGE]),
         (ROUNDS | {OUTER: {"name": "sgd", "learning_rate": 0}}, [USUAL_LOCAL, ("sgd", 0)]),

@@ -8,10 +8,11 @@ import simdfl
 from simdfl.errors import UserError
 from simdfl.scenario import load, show
 from simdfl.scenario.from_python import given_tree, plan_given
-from simdfl.scenario.load import finish
+from simdfl.scenario.load import SHIPPED, finish
 from simdfl.scenario.undercuts import inherited_keys
 from simdfl.simulation.idle_settings import refuse_idle
 from tests.support.nodes import PlainFedAvg
+from tests.support.tiers import TESTS
 
 SMALL = {"peers.count": 4, "protocol.steps": 3, "learning.model": "logistic"}
 LATE = [{"name": "sign_flip", "count": 1, "start_step": 3}]
@@ -127,3 +128,19 @@ def test_the_refusal_comes_before_the_run_with_file_and_line(tmp_path):
         simdfl.simulate(file)
     with pytest.raises(UserError, match=r"start_step is 3"):
         simdfl.vary(file, {"peers.count": [4, 5]})
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", sorted(file.stem for file in SHIPPED.glob("*.yaml")))
+def test_a_shipped_scenario_is_accepted_with_and_without_its_baselines(name):
+    check(name)
+    check(name, {"baselines": {}})
+
+
+def test_a_stored_scenario_with_a_gossip_baseline_runs_without_it():
+    file = TESTS / "releases/42a25db/attacked/scenario.yaml"
+    tree = given_tree(file, {}, None)
+    loaded = finish(tree, file)
+    refuse_idle([loaded.scenario], inherited_keys(tree))
+    orders = {one.protocol.gossip.order for one in loaded.baselines.values() if one.protocol.name == "gossip_sgd"}
+    assert orders == {"combine_and_adapt"}

@@ -2,6 +2,7 @@
 
 import networkx as nx
 import numpy as np
+import pandas as pd
 import pytest
 
 import simdfl
@@ -112,3 +113,21 @@ def test_default_local_steps_learn_on_very_skewed_data(seed):
     }
     job = {"protocol": {"name": "parameter_server", "steps": 25}, "peers.count": 8, "learning": skewed}
     assert simdfl.simulate(job, seed=seed).figures["accuracy"] > 0.85
+
+
+@pytest.mark.parametrize("params", [{}, {"bits": 2}])
+def test_neither_an_attacker_nor_rounding_widens_the_range_of_secure_aggregation(params):
+    attack = {"adversaries": [{"name": "sign_flip", "peers": [1]}], "protocol.steps": 20, "peers.count": 16}
+    derived, stated = (run("secure_aggregation", attack, **params, **more) for more in ({}, {"range": 8}))
+    assert np.array_equal(derived.params, stated.params)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("local", [{}, {"optimiser": "sgd"}, {"optimiser": "momentum"}])
+def test_default_local_rates_learn_a_regression_on_correlated_features(local):
+    rng = np.random.default_rng(0)
+    x = rng.normal(size=(800, 1)) + 0.5 * rng.normal(size=(800, 30))
+    table = pd.DataFrame(x).add_prefix("f").assign(target=x @ rng.normal(size=30) + 5 * x[:, 0])
+    learning = {"dataset": table, "loss": "mse", "local_steps": {"count": 5, **local}}
+    job = {"protocol": {"name": "parameter_server", "steps": 30}, "peers.count": 8, "learning": learning}
+    assert simdfl.simulate(job).figures["accuracy"] > 0.7

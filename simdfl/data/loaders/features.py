@@ -209,9 +209,10 @@ def spelling_key(text: str) -> str:
 
 
 def _refuse_quantities(column: pd.Series, texts: np.ndarray, place: Place) -> None:
-    """Refuse texts (n,) that are all numbers with units, such as ``12 kg``, and would pass for categories."""
+    """Refuse many different texts (n,) such as ``12 kg``; a few, such as ``3G`` and ``4G``, are categories."""
     known = [text for text in dict.fromkeys(texts.tolist()) if not is_missing(text)]
-    if known and not isinstance(column.dtype, pd.CategoricalDtype) and all(map(is_quantity, known)):
+    is_open = len(known) > FEW_CATEGORIES and not isinstance(column.dtype, pd.CategoricalDtype)
+    if is_open and all(map(is_quantity, known)):
         refuse_guess(
             f"{place(int((texts == known[0]).argmax()))}: the column {column.name!r} holds texts such as "
             f"{known[0]!r:.40}; write them as plain numbers, {OTHER_CURES}"

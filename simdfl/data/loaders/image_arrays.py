@@ -24,6 +24,8 @@ BRIGHT = 128
 SMALL = 16
 """Whole numbers up to this are left without a remark, as masks and the 8 × 8 digits have them."""
 MIXED = "hold values from 0 to 1, and the others far larger ones; scale all alike beforehand"
+BRIGHT_PIXELS = 0.25
+"""The least share of a flattened image's pixels that are bright in some sample."""
 
 
 @dataclass(frozen=True)
@@ -150,14 +152,25 @@ def is_image(shape: tuple[int, ...]) -> bool:
     return len(shape) == 3 or (len(shape) == 2 and min(shape) > MOST_CHANNELS)
 
 
+def _may_be_pixels(x: np.ndarray, shape: tuple[int, ...], largest: float) -> bool:
+    """Return whether samples can be images, and are not rather series of measurements or rows of counts."""
+    if is_image(shape):
+        return len(shape) == 3 or largest >= BRIGHT or _are_whole(x)
+    is_often_bright = largest == BYTE_MAX and np.mean(x.max(axis=0) >= BRIGHT) >= BRIGHT_PIXELS
+    return bool(is_often_bright and math.prod(shape) >= 8 * 8)
+
+
+def _are_whole(x: np.ndarray) -> bool:
+    return all((row == row.round()).all() for row in x)
+
+
 def _divisor(data: Dataset, keeps_bytes: bool) -> float:
     """Return 255 for images, flattened or not, that evidently hold bytes; refuse others of an unclear scale."""
     x, shape = data.x_train, data.input_shape
     if isinstance(x, SparseRows):
         return 1
     largest = float(x.max())
-    may_be_flat_image = largest == BYTE_MAX and math.prod(shape) >= 8 * 8
-    if not (is_image(shape) or may_be_flat_image) or largest <= SMALL or x.min() < 0:
+    if largest <= SMALL or not _may_be_pixels(x, shape, largest) or x.min() < 0:
         return 1
     key = f"{WHERE}.params.divide_by"
     if scaled := _scaled_part(data):
@@ -165,7 +178,7 @@ def _divisor(data: Dataset, keeps_bytes: bool) -> float:
         return 1
     if keeps_bytes:
         return 1
-    if BRIGHT <= largest <= BYTE_MAX and all((row == row.round()).all() for row in x):
+    if BRIGHT <= largest <= BYTE_MAX and _are_whole(x):
         sentence = f"{WHERE}: the images hold bytes, which are divided by 255; params.divide_by: 1 keeps them."
         notify(sentence, "bytes_scaled", key)
         return BYTE_MAX

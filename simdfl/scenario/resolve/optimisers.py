@@ -39,6 +39,8 @@ RATES = {
 """By the first pattern that a name has, be it a shipped optimiser's, optax's or a user's own."""
 SMALL_MODELS, SMALL_ADAM_RATE = ("logistic", "mlp", "cnn"), 0.01
 """Adam's usual rate is for wide and deep networks. In these small ones, each weight must move further."""
+REGRESSION_SHARE = 0.1
+"""Of the local rate of SGD, as the squared error has a far greater curvature than the cross-entropy."""
 NESTEROV_SERVER_RATE = 0.7
 """DiLoCo's."""
 ADAPTIVE = re.compile(f"{ADAM_FAMILY}|adagrad|lion", re.IGNORECASE)
@@ -86,7 +88,7 @@ def assign_roles(tree: Tree, former: Mapping[Path, Any]) -> None:
 
 
 def _suits_local_momentum(settings: dict[str, Any]) -> bool:
-    """Return whether a small model's peers are averaged, and so train with momentum in place of AdamW.
+    """Return whether a small classifier's peers are averaged, and so train with momentum in place of AdamW.
 
     Adam scales up the small gradients of the classes that a peer lacks. On skewed data, the peers' updates then
     cancel. Transformers need it nevertheless, and an outer momentum is not to be doubled by a local one.
@@ -94,8 +96,9 @@ def _suits_local_momentum(settings: dict[str, Any]) -> bool:
     outer = value_at(settings, OUTER)
     name = str(outer.get("name"))
     only_averages = name.startswith("fed") or (name == "sgd" and not outer.get("params"))
+    classifies = value_at(settings, ("learning", "loss", "name")) in (None, "cross_entropy")
     is_small = (value_at(settings, MODEL) or default_at(MODEL)) in SMALL_MODELS
-    return only_averages and is_small and value_at(settings, (*ROUNDS, "moments")) != "rescaled"
+    return only_averages and classifies and is_small and value_at(settings, (*ROUNDS, "moments")) != "rescaled"
 
 
 def _vary_apart(tree: Tree, former: Mapping[Path, Any]) -> bool:
@@ -110,7 +113,7 @@ def _is_for_server(optimiser: dict[str, Any], rate: Any) -> bool:
         return True
     if type(rate) not in (int, float):
         return rate is not None or value_at(optimiser, ("params", "nesterov")) is True
-    return rate >= LEAST_SERVER_RATE and not ADAPTIVE.search(name)
+    return rate >= LEAST_SERVER_RATE and not ADAPTIVE.search(name) and "adadelta" not in name.lower()
 
 
 def default_rate(settings: Mapping[str, Any], path: Path) -> float:
@@ -133,6 +136,9 @@ def default_rate(settings: Mapping[str, Any], path: Path) -> float:
         return RATES[family].on_updates
     if family == ADAM_FAMILY and setting(MODEL) in SMALL_MODELS:
         return SMALL_ADAM_RATE
+    is_regression = setting(("learning", "loss", "name")) == "squared_error"
+    if path == LOCAL and is_regression and family in ("sgd", "momentum"):
+        return RATES[family].local * REGRESSION_SHARE
     return RATES[family].local if path == LOCAL else RATES[family].on_gradients
 
 

@@ -147,7 +147,7 @@ class LocalOptimiserConfig(Section):
     name: Registered = Field(
         default="adamw",
         description="Optimiser: a registered name, or your own as module:Name. If nothing of it is stated, "
-        "logistic, mlp and cnn take momentum, unless the outer optimiser has one.",
+        "logistic, mlp and cnn classify with momentum, unless the outer optimiser has one.",
     )
     learning_rate: Positive = Field(
         default=0.001,

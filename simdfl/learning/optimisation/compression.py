@@ -186,7 +186,8 @@ class Stochastic(Compression):
     def sum_encoding(self, size: int, messages: int) -> Compression:
         """Return this encoding with one more bit for each fourfold number of messages, up to 8 bits.
 
-        A mean of four messages has half their rounding error, so this rounding adds no more than the mean has.
+        A mean of four messages has half their rounding error, so this rounding adds about as much as the mean
+        has, or less. Where 8 bits are fewer than that rule asks for, it can add more.
         """
         extra_bits = math.ceil(math.log2(max(1, messages)) / 2)
         finer = replace(self, bits=min(8, self.bits + extra_bits))

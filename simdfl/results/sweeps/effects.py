@@ -26,8 +26,8 @@ MOST_LEVELS = 32
 """The values of a longer axis are compared only with its first and its last."""
 ERRORS_APART = 3.0
 """Two gaps differ if they are this many standard errors apart."""
-SCATTER = 5.0
-"""The seeds of other settings scatter if they spread this many times as widely as those of a pair."""
+LARGE = 10.0
+"""A gap of this many margins is large."""
 CLEAR, UNCLEAR, SMALL = "clear", "unclear", "small"
 
 
@@ -51,8 +51,16 @@ class Effect:
         Where in the design's runs one of the worse and one of the better value stand.
     gap : float
         The difference of the two means, or the logarithm of their ratio.
-    may_be_luck : bool
-        Whether the pair's seeds agree closely, while those of other settings scatter across its gap.
+    reach : float
+        The widest gap in any setting, clear or not.
+    is_alike : bool
+        Whether no two runs that differ only along the axis, and that both have a figure, are a margin apart.
+    of_seeds : tuple
+        The gap on each seed that both values have.
+    is_uneven : bool
+        Whether the compared means cover different seeds.
+    lead : Effect, optional
+        The gap between the two best subjects in that setting, if they have a common seed.
     elsewhere : Effect, optional
         A setting in which the better value clearly loses, or else one in which it gains far less.
     """
@@ -69,7 +77,11 @@ class Effect:
     runs: tuple[int, ...] = ()
     gap: float = 0.0
     p: float = 1.0
-    may_be_luck: bool = False
+    reach: float = 0.0
+    is_alike: bool = False
+    of_seeds: tuple[float, ...] = ()
+    is_uneven: bool = False
+    lead: Effect | None = None
     elsewhere: Effect | None = None
 
     @property
@@ -128,19 +140,20 @@ class _Comparison:
     """The pairs along one axis. A *cell* is a value of that axis in one setting of the others."""
 
     def __init__(self, design: Design, column: str, about: Effect, chosen: np.ndarray, levels: list[str]) -> None:
-        self._margin = margin_of(column)
+        self._margin, self._sign = margin_of(column), -1 if column in MORE_IS_BETTER else 1
         self._others = [axis for axis in design.conditions if axis is not about.axis]
         self._names = [one.removeprefix(f"{about.name} ") for one in levels] if about.axis.has_factors else levels
         values = self._arrange(design, column, pd.Index(levels).get_indexer(pd.Index(about.axis.labels)), chosen)
         badness = _badness(values, column)
-        is_missing = np.isnan(badness)
+        is_missing = self._is_missing = np.isnan(badness)
         is_partial = bool((is_missing.any(axis=0) & ~is_missing.all(axis=0)).any())
         self.has_values = not is_missing.all()
         with with_gaps():
             widest = np.nanmax(np.fmax.reduce(badness) - np.fmin.reduce(badness))
             self._means = np.nanmean(values, axis=2)
         self.is_small = not is_partial and widest < self._margin
-        self.about = replace(about, verdict=SMALL if self.is_small else UNCLEAR, is_partial=is_partial)
+        verdict = SMALL if self.is_small else UNCLEAR
+        self.about = replace(about, verdict=verdict, is_partial=is_partial, is_alike=widest < self._margin)
         self._pair_up(badness, _badness(self._means, column))
 
     def _arrange(self, design: Design, column: str, level: np.ndarray, chosen: np.ndarray) -> np.ndarray:
@@ -177,7 +190,14 @@ class _Comparison:
         is_sure = is_clear & (judged.p * len(judged.p) <= FALSE_ALARM)  # a second claim needs Bonferroni's level
         other = self._exception(first, is_sure, judged)
         elsewhere = None if other is None else self._effect(other, is_sure, judged)
-        return replace(self._effect(first, is_clear, judged), elsewhere=elsewhere)
+        lead = next((self._effect(pair, is_clear, judged) for pair in self._leading(first)), None)
+        return replace(self._effect(first, is_clear, judged), lead=lead, elsewhere=elsewhere)
+
+    def _leading(self, first: int) -> np.ndarray:
+        """Return the pair of the two best subjects in the setting of the `first` pair, or none."""
+        best = np.argsort(self._sign * self._means[:, self.setting[first]], kind="stable")[:2]
+        is_best = np.isin(self.worse, best) & np.isin(self.better, best) & (self.about.subject is None)
+        return np.flatnonzero(is_best & (self.setting == self.setting[first]))
 
     def _exception(self, first: int, is_clear: np.ndarray, judged: Judged) -> int | None:
         """Return the pair that speaks most against taking the `first` one for the rule, if any does."""
@@ -193,6 +213,8 @@ class _Comparison:
 
     def _effect(self, pair: int, is_clear: np.ndarray, judged: Judged) -> Effect:
         levels, setting = [self.worse[pair], self.better[pair]], self.setting[pair]
+        gaps, missing = self.pairs.gaps[pair], self._is_missing[:, setting]
+        missing = missing[~missing.all(axis=1) if self.about.subject is None else levels]
         return replace(
             self.about,
             verdict=CLEAR if is_clear[pair] else UNCLEAR,
@@ -203,9 +225,9 @@ class _Comparison:
             runs=tuple(self._rows[levels, setting]),
             gap=float(self.gap[pair]),
             p=float(judged.p[pair]),
-            may_be_luck=bool(
-                max(self.pairs.variance[pair], self._margin**2) * SCATTER**2 < self.pairs.pooled[pair]
-            ),
+            reach=float(self.gap.max()),
+            of_seeds=tuple(gaps[~np.isnan(gaps)]),
+            is_uneven=bool((missing != missing[0]).any()),
         )
 
 

@@ -1,7 +1,8 @@
 """Which gaps between settings the seeds bear out: paired t tests that borrow from the sweep's other settings.
 
 Three seeds say little about their own spread. So each pair's variance is moderated by those of all pairs, as far
-as these are alike, which also gains degrees of freedom.
+as these are alike, which also gains degrees of freedom. A second test borrows only from the settings within the
+pair's range, so that noisy ones elsewhere hide no steady effect.
 
 References
 ----------
@@ -24,6 +25,10 @@ LEAST_SPREAD = 0.25
 """In margins, as rounded figures can agree by chance."""
 ALIKE = 0.5
 """Two pairs share their noise if their seeds' deviations differ by less than this share of their size."""
+SECOND_CHANCE = 2.0
+"""The p-value of the second test counts this many times."""
+SLACK = 0.25
+"""A run is within a pair's range if it lies outside by less than this share of that range."""
 MOST_POOLED, PAIRS_AT_ONCE = 128, 1024
 """These bound the time and the memory for a large sweep."""
 
@@ -36,6 +41,7 @@ class Pairs(NamedTuple):
     mean: np.ndarray
     variance: np.ndarray
     pooled: np.ndarray
+    neighbours: np.ndarray
 
 
 class Judged(NamedTuple):
@@ -60,24 +66,28 @@ def paired(values: np.ndarray, ones: np.ndarray, others: np.ndarray) -> Pairs:
     with with_gaps():
         pooled = _pooled_variances(values, ones, others)
         seeds = (~np.isnan(gaps)).sum(axis=1)
-        return Pairs(gaps, seeds, np.nanmean(gaps, 1), np.nanvar(gaps, 1, ddof=1), pooled)
+        return Pairs(gaps, seeds, np.nanmean(gaps, 1), np.nanvar(gaps, 1, ddof=1), *pooled)
 
 
 def _pooled_variances(values: np.ndarray, ones: np.ndarray, others: np.ndarray) -> np.ndarray:
-    """Return for each pair the variance of a gap, by how the seeds of all settings vary within its range.
+    """Return for each pair the variance of a gap, by the settings within its range, and their number.
 
     If runs either learn or collapse, a pair's seeds can agree by luck, but other settings then show both
-    outcomes. Noise beyond the pair's range, as of a setting that diverges, says nothing against it.
+    outcomes. Noise beyond the pair's range, as of a setting that diverges, says nothing against it,
+    and nothing about what each seed adds to all settings.
     """
-    of_seed = np.nanmedian(values - np.nanmean(values, axis=1, keepdims=True), axis=0)
-    values = values - np.nan_to_num(of_seed)
     pool = values[:: -(-len(values) // MOST_POOLED)]
     both = np.hstack([values[ones], values[others]])
     variances = []
     for some in np.array_split(both[:, None], 1 + len(both) // PAIRS_AT_ONCE):
-        within = np.clip(pool, np.nanmin(some, axis=2, keepdims=True), np.nanmax(some, axis=2, keepdims=True))
-        variances.append(2 * np.nanmean(np.nanvar(within, axis=2, ddof=1), axis=1))
-    return np.concatenate(variances)
+        low, high = np.nanmin(some, axis=2, keepdims=True), np.nanmax(some, axis=2, keepdims=True)
+        within = np.clip(pool, low, high)
+        within[abs(within - pool) > SLACK * (high - low)] = np.nan
+        within[(~np.isnan(within)).sum(axis=2) < 2] = np.nan
+        of_seed = np.nanmedian(within - np.nanmean(within, axis=2, keepdims=True), axis=1, keepdims=True)
+        own = np.nanvar(within - of_seed, axis=2, ddof=1)
+        variances.append([2 * np.nanmean(own, axis=1), (~np.isnan(own)).sum(axis=1)])
+    return np.hstack(variances)
 
 
 def judge(families: Sequence[Pairs], margin: float, settings: int) -> list[Judged]:
@@ -89,26 +99,29 @@ def judge(families: Sequence[Pairs], margin: float, settings: int) -> list[Judge
     from scipy.special import stdtr
 
     least = (LEAST_SPREAD * margin) ** 2
-    usual, weight = _prior(families, least, settings)
+    lenders = min(settings - 2, _count_distinct(families, least) - 1)
+    usual, weight = _prior(families, least, lenders)
     errors, p_values = [], []
     for pairs in families:
         own_weight = np.where(pairs.seeds > 1, pairs.seeds - 1, np.nan)
         moderated = (weight * usual + own_weight * pairs.variance) / (weight + own_weight)
-        errors.append(np.sqrt(np.maximum(moderated, np.fmax(pairs.pooled, least)) / pairs.seeds))
-        p_values.append(np.nan_to_num(2 * stdtr(weight + own_weight, -abs(pairs.mean) / errors[-1]), nan=1.0))
+        error = np.sqrt(np.maximum([moderated, pairs.variance], np.fmax(pairs.pooled, least)) / pairs.seeds)
+        lent = [np.full(len(own_weight), weight), np.minimum(pairs.neighbours - 2, lenders).clip(min=0)]
+        by_all, by_neighbours = np.nan_to_num(2 * stdtr(lent + own_weight, -abs(pairs.mean) / error), nan=1.0)
+        errors.append(error[0])
+        p_values.append(np.minimum(by_all, SECOND_CHANCE * by_neighbours))
     adjusted = [_adjusted(p) for p in p_values]
     level = _holm_level([p.min() for p in adjusted])
     return [Judged(error, p, among <= level) for error, p, among in zip(errors, p_values, adjusted)]
 
 
-def _prior(families: Sequence[Pairs], least: float, settings: int) -> tuple[float, float]:
+def _prior(families: Sequence[Pairs], least: float, lenders: int) -> tuple[float, float]:
     """Return the usual variance of a gap, and its degrees of freedom: the fewer, the more the pairs differ."""
     from scipy.optimize import brentq
     from scipy.special import digamma, polygamma
 
     halves = np.concatenate([[], *((pairs.seeds[pairs.seeds > 1] - 1) / 2 for pairs in families)])
     variances = np.concatenate([[], *(pairs.variance[pairs.seeds > 1] for pairs in families)]).clip(min=least)
-    lenders = min(settings - 2, _count_distinct(families, least) - 1)
     if lenders < 1:
         return 0.0, 0.0
     logs = np.log(variances) - digamma(halves) + np.log(halves)

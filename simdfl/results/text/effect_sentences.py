@@ -10,7 +10,7 @@ import pandas as pd
 
 from simdfl.results.metrics.measures import MORE_IS_BETTER, SHARES, measure_of
 from simdfl.results.sweeps.design import Design
-from simdfl.results.sweeps.effects import CLEAR, SMALL, Effect, idle_names, is_additive, margin_of
+from simdfl.results.sweeps.effects import CLEAR, LARGE, SMALL, UNCLEAR, Effect, idle_names, is_additive, margin_of
 from simdfl.results.sweeps.estimates import has_one_seed
 from simdfl.scenario.sweeps.sweep_file import BASE, VARIANTS
 from simdfl.support.formatting import NONE, listed, number
@@ -45,62 +45,93 @@ class Narrator:
     def _name(self) -> str:
         return measure_of(self.column).name
 
+    def _having(self) -> list[str]:
+        """Return the subjects that have any value."""
+        return list(self.design.subjects.labels[self.design.runs[self.column].notna()].unique())
+
     def _range(self) -> str:
-        runs, subjects = self.design.runs, self.design.subjects
-        having = subjects.labels[runs[self.column].notna()].unique()
-        only = f" for {listed(map(quoted, having))}" if len(having) < len(subjects.levels) else ""
+        runs, having = self.design.runs, self._having()
+        only = f" for {listed(map(quoted, having))}" if len(having) < len(self.design.subjects.levels) else ""
         return f"The {self._name} is {_with_unit(span(runs, self.column), self.column)}{only}."
 
     def _of_subjects(self) -> Iterator[str]:
         for effect in (one for one in self.found if one.subject is None):
-            if effect.verdict == SMALL:
-                subjects = listed(map(quoted, self.design.subjects.levels), most=MOST_SUBJECTS)
-                yield f"{self._range()[:-1]}: {subjects} differ by {small(self.column)} in every setting."
+            if effect.verdict == SMALL or (effect.is_alike and effect.along):
+                subjects = listed(map(quoted, self._having()), most=MOST_SUBJECTS)
+                where = (
+                    "wherever they have a value for the same seed" if effect.is_partial else "in every setting"
+                )
+                yield f"{self._range()[:-1]}: {subjects} differ by {small(self.column)} {where}."
             elif effect.along:
-                yield self._ranking(effect) + self._twins_part(effect) + self._exception(effect)
+                yield self._ranking(effect) + self._reservations(effect)
 
     def _ranking(self, effect: Effect) -> str:
-        """Return the subjects' means in the effect's setting, from the best to the worst."""
-        means = pd.Series(effect.along).dropna().sort_values(ascending=self.column not in MORE_IS_BETTER)
+        """Return the subjects' means in the effect's setting from the best to the worst, and judge the best."""
         if len(effect.along) == 2:
             return _capital(f"{self._fact(effect)}; this difference is {self._verdict(effect)}.")
+        ascending = self.column not in MORE_IS_BETTER
+        means = pd.Series(effect.along).dropna().sort_values(ascending=ascending, kind="stable")
         named = {*means.index[: MOST_SUBJECTS - 2], effect.better, effect.worse, means.index[-1]}
         shown = means[means.index.isin(named)]
         values = [f"{value} for {quoted(name)}" for value, name in zip(self._values(shown), shown.index)]
         between = f", with {len(means) - len(shown)} more between" if len(means) > len(shown) else ""
-        having = self.design.subjects.labels[self.design.runs[self.column].notna()].unique()
-        lacking = [quoted(name) for name in having if name not in means]
+        lacking = [quoted(name) for name in self._having() if name not in means]
         absent = f" (no value for {listed(lacking, most=MOST_SUBJECTS)})" if lacking else ""
-        return _capital(
-            f"{self._where(effect)}the {self._name} is {listed(values)}{between}{absent}; "
-            f"the gap between {quoted(effect.better)} and {quoted(effect.worse)} is {self._verdict(effect)}."
-        )
+        best = means.index[:2]
+        gaps = f"the gap between {listed(map(quoted, best))} is {self._verdict(effect.lead)}"
+        if {effect.better, effect.worse} != {*best}:
+            pair = listed(map(quoted, (effect.better, effect.worse)))
+            gaps += f", and that between {pair} is {self._verdict(effect)}"
+        return _capital(f"{self._where(effect)}the {self._name} is {listed(values)}{between}{absent}; {gaps}.")
 
     def _of_conditions(self) -> Iterator[str]:
-        """Yield the widest effect of each condition that has a clear one; with one seed, of each that has any."""
-        widest: dict[str, Effect] = {}
+        """Yield the widest effects, clear ones first, and name every other condition that reaches the margin."""
+        margin, widest = margin_of(self.column), dict[str, Effect]()
         for effect in self.found:
-            if effect.subject is not None and effect.gap >= margin_of(self.column):
+            if effect.subject is not None and effect.gap >= margin:
                 widest.setdefault(effect.name, effect)
         told = [one for one in widest.values() if one.verdict == CLEAR or has_one_seed(self.design.runs)]
-        major = [one for one in told if one.gap >= MINOR * told[0].gap][:MOST_CONDITIONS]
-        for place, effect in enumerate(major or list(widest.values())[:1]):
+        unclear, largest = list(widest.values())[len(told) :], told[0].gap if told else 0.0
+        major = [one for one in told if one.gap >= MINOR * largest][:MOST_CONDITIONS]
+        doubted = [one for one in unclear[:1] if one.gap >= MINOR * largest]
+        tied = [_axis_words(one) for one in told if largest - one.gap < margin]
+        for place, effect in enumerate([*major, *doubted]):
             if effect.verdict != CLEAR:
                 opening = f"The effect of {_axis_words(effect)} is {self._verdict(effect)}"
             elif place:
                 opening = f"The effect of {_axis_words(effect)} is clear too"
+            elif tied[1:]:
+                opening = f"The conditions {listed(tied)} tie for the largest clear effect. As to {tied[0]}"
             else:
-                opening = f"Among the conditions, the largest clear effect comes from {_axis_words(effect)}"
-            yield f"{opening}: {self._fact(effect)}.{self._twins_part(effect)}{self._exception(effect)}"
+                opening = f"Among the conditions, the largest clear effect comes from {tied[0]}"
+            yield f"{opening}: {self._fact(effect)}.{self._reservations(effect)}"
         if rest := told[len(major) :]:
-            yield f"The {self._name} moves less with {listed(map(_axis_words, rest))}."
+            reach = max(one.reach for one in self.found if one.name in {other.name for other in rest})
+            moves = "moves less" if reach <= major[-1].gap - margin else "also moves"
+            yield f"The {self._name} {moves} with {listed(map(_axis_words, rest))}."
+        if rest := unclear[len(doubted) :]:
+            axes = listed(map(_axis_words, rest), last="or")
+            yield f"It is unclear whether the {self._name} moves with {axes}."
 
-    def _verdict(self, effect: Effect) -> str:
+    def _verdict(self, effect: Effect | None) -> str:
+        margin = margin_of(self.column)
+        if effect and effect.gap < margin:
+            return small(self.column)
         if has_one_seed(self.design.runs):
             return "unclear with one seed"
-        if effect.verdict != CLEAR and effect.may_be_luck:
-            return "the same on all seeds, but needs more of them, as seeds end far apart in other settings"
-        return effect.verdict
+        if effect and effect.verdict != CLEAR and effect.of_seeds[1:] and min(effect.of_seeds) >= LARGE * margin:
+            return "large on every seed, but needs more seeds to rule out chance"
+        return effect.verdict if effect else UNCLEAR
+
+    def _reservations(self, effect: Effect) -> str:
+        return self._seeds_part(effect) + self._twins_part(effect) + self._exception(effect)
+
+    def _seeds_part(self, effect: Effect) -> str:
+        if not effect.is_uneven:
+            return ""
+        is_reversed = max(effect.of_seeds) <= -margin_of(self.column)
+        pair = f"{quoted(effect.worse)} does better than {quoted(effect.better)}"
+        return f" These means cover different seeds{f'; on their common ones, {pair}' if is_reversed else ''}."
 
     def _fact(self, effect: Effect) -> str:
         return f"{self._where(effect)}the {self._name} is {self._against(effect, effect.worse, effect.better)}"
@@ -137,11 +168,12 @@ class Narrator:
     def _exception(self, effect: Effect) -> str:
         if (other := effect.elsewhere) is None or not (effect.verdict == CLEAR or has_one_seed(self.design.runs)):
             return ""
-        where = self._where(other, effect)
+        figure = f"the {self._name} is " if self.unmoved_figure(effect) else ""  # another one stands between
         if other.verdict == CLEAR and other.worse == effect.better:
-            return f" But {where}the order reverses: {self._against(other, other.better, other.worse)}."
-        values = self._values(other.along[level] for level in (effect.worse, effect.better))
-        return f" But {where}it is {' against '.join(values)}."
+            said = f"the order reverses: {figure}{self._against(other, other.better, other.worse)}"
+        else:
+            said = f"{figure or 'it is '}{self._against(other, effect.worse, effect.better)}"
+        return f" But {self._where(other, effect)}{said}.{self._seeds_part(other)}"
 
     def _twins_part(self, effect: Effect) -> str:
         if not (own := self.unmoved_figure(effect)):

@@ -68,6 +68,7 @@ def test_the_twin_restarts_its_state_as_the_replays_do(state):
     )
     losses = {name: one.steps["loss"].to_numpy() for name, one in run.baselines.items()}
     assert run.overhead["twin"] == "restarting"
+    assert run.overhead["twin_restart_steps"] == 2
     assert losses["restarting"] == pytest.approx(run.steps["loss"].to_numpy(), rel=1e-5)
     assert losses["keeping"][:2] == pytest.approx(losses["restarting"][:2], rel=1e-6)
     assert losses["keeping"][2] != pytest.approx(losses["restarting"][2], rel=1e-4)
@@ -134,4 +135,5 @@ def test_a_sweep_has_the_twin_s_accuracy_and_a_run_its_fees():
     twin = simdfl.simulate(SMALL | {"protocol.name": "all_reduce"})
     [row] = simdfl.vary(VERIFIED, workers=1).runs.to_dict("records")
     assert run.figures["fees_eth"] == int(run.figures["fees_wei"]) / 1e18 > 0
+    assert row["fees_eth"] == run.figures["fees_eth"]
     assert (row["twin_accuracy"], row["twin_step_s"]) == (twin.figures["accuracy"], twin.figures["step_s"])

@@ -9,7 +9,9 @@ import numpy as np
 import pytest
 
 from simdfl.cli import main
+from simdfl.results.report.write import render_sweep
 from tests.results.browsing import browse, complaints, needs_chromium, visit
+from tests.results.made_up_sweeps import picture_of, sweep_of
 from tests.results.recorded_run import write_small
 
 pytestmark = [pytest.mark.slow, needs_chromium]
@@ -80,6 +82,19 @@ def test_a_sweep_is_short_and_its_plots_are_not_shrunk(tmp_path: Path, window: s
     await look()
     """
     assert complaints(page, tmp_path, window, 1, script) == []
+
+
+def test_a_table_that_is_too_wide_to_stand_beside_its_plot_is_not_cut(tmp_path: Path) -> None:
+    names = [f"a_long_name_of_method_{k}" for k in range(3)]
+    points = {(name, a): {"accuracy": [0.1 + a / 2, 0.9]} for name in names for a in (0, 1)}
+    tables, page = sweep_of(["protocol.name", "a"], points), tmp_path / "sweep.html"
+    page.write_text(render_sweep(tables, [picture_of(tables, "accuracy")]), encoding="utf-8")
+    script = """
+    await new Promise((loaded) => addEventListener("load", loaded));
+    const box = document.querySelector(".beside:has(img) .scroll");
+    if (box.scrollWidth > box.clientWidth) found.push("the table is cut")
+    """
+    assert complaints(page, tmp_path, "1200,768", 1, script) == []
 
 
 def test_a_phone_does_not_shrink_the_plots_of_a_run(page: Path, tmp_path: Path) -> None:

@@ -95,6 +95,27 @@ def test_a_noisy_extreme_does_not_hide_a_clear_effect():
     assert (effect.verdict, effect.worse, effect.better) == (CLEAR, "slow", "fast")
 
 
+def test_noisy_settings_do_not_hide_a_steady_effect_elsewhere():
+    rng, found = np.random.default_rng(0), []
+    for _ in range(30):
+        points = {
+            (a, b): {"accuracy": rng.normal(mean - 0.1 * b, noise, 3)}
+            for a, (mean, noise) in enumerate([(0.9, 0.005), (0.4, 0.2)])
+            for b in (0, 1)
+        }
+        found.append(verdicts(sweep_of(["a", "b"], points))["", "b"])
+    assert found.count(CLEAR) >= 24
+
+
+def test_an_effect_of_a_seed_is_shared_only_by_settings_of_like_values():
+    of_seed = np.array([0.8, 1.0, 1.25])
+    points = {("P",): {"step_s": of_seed}, ("Q",): {"step_s": 1.1 * of_seed}}
+    points |= {(name,): {"step_s": [10.0] * 3} for name in "RST"}
+    tables = sweep_of([PROTOCOL], points)
+    [effect] = effects(design_of(tables, drawable(tables)), "step_s")
+    assert (effect.lead.verdict, effect.lead.better, effect.lead.worse) == (CLEAR, "P", "Q")
+
+
 def test_seeds_that_agree_by_luck_are_judged_by_the_settings_in_which_they_do_not():
     lucky = {(0,): {"accuracy": [0.1, 0.105, 0.1]}, (1,): {"accuracy": [0.9, 0.9, 0.905]}}
     tossed = {(2,): {"accuracy": [0.9, 0.1, 0.9]}, (3,): {"accuracy": [0.1, 0.9, 0.9]}}

@@ -14,7 +14,7 @@ from matplotlib.figure import Figure
 from rich.console import Console
 
 from simdfl.results.folder import write_run
-from simdfl.results.metrics.run_overhead import until_target_sentence
+from simdfl.results.metrics.run_overhead import lead_sentence, until_target_sentence
 from simdfl.results.notices import own_notices
 from simdfl.results.report.run_pictures import draw_steps
 from simdfl.results.storage.collecting import collect
@@ -89,6 +89,16 @@ def test_bytes_and_work_of_a_step_are_those_of_honest_peers():
     for name, columns in (("bytes_ratio", "^sent_"), ("work_ratio", "_s$")):
         totals = peers.filter(regex=columns).sum(axis="columns")
         assert tables.overhead[name] == pytest.approx(totals["main"].mean() / totals[TWIN].mean())
+
+
+def test_ratios_to_a_target_say_what_they_leave_out_only_if_the_twin_restarts():
+    tables = read_folder(Path(__file__).parents[2] / "releases" / "29b95c51" / "run")
+    about = tables.about("main")
+    assert tables.overhead["fees_eth"] == int(about["figures"]["fees_wei"]) / 1e18 > 0
+    for restarts in ({}, {"twin_restart_steps": 8}):
+        overhead = tables.overhead | restarts
+        for said in (lead_sentence(overhead, about, None), until_target_sentence(overhead, about["figures"])):
+            assert ("restarting residuals and moments every 8 steps" in said) == bool(restarts)
 
 
 def test_an_older_folder_says_that_it_estimates():

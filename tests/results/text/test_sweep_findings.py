@@ -2,6 +2,8 @@
 
 import html
 import io
+from itertools import product
+from math import nan
 from pathlib import Path
 
 import pytest
@@ -159,7 +161,7 @@ def test_the_first_sentence_compares_the_methods_even_if_a_condition_matters_mor
     findings = Study(sweep_of(["protocol.name", *LATENCY], points)).findings
     assert findings[0] == (
         "With latency 10 ms, the accuracy is 81 % for Q against 91 % for P; this difference is clear. "
-        "But with latency 200 ms, it is 51 % against 51 %."
+        "But with latency 200 ms, it is 51 % for Q against 51 % for P."
     )
 
 
@@ -183,7 +185,7 @@ def test_settings_that_act_only_together_are_both_named_with_their_own_times():
     text = said(points, keys=["network.uplink_mbps", "network.downlink_mbps"])
     for other in ("uplink", "downlink"):
         assert f"with {other} 100 Mbit/s, the time of a step is 42 s at 5 Mbit/s against 6 s at 100" in text
-        assert f"But with {other} 5 Mbit/s, it is 42 s against 42 s." in text
+        assert f"But with {other} 5 Mbit/s, it is 42 s at 5 Mbit/s against 42 s at 100 Mbit/s." in text
 
 
 def test_a_factor_is_the_ratio_of_the_two_means():
@@ -227,4 +229,58 @@ def test_differing_guarantees_are_named_with_their_settings_and_a_point_has_its_
 
 def test_a_gap_that_may_be_luck_asks_for_more_seeds():
     seeds = [[0.1, 0.1, 0.1], [0.9, 0.9, 0.9], [0.9, 0.1, 0.9], [0.1, 0.9, 0.9]]
-    assert "needs more of them" in said({(ms,): {"accuracy": own} for ms, own in enumerate(seeds)})
+    assert "needs more seeds" in said({(ms,): {"accuracy": own} for ms, own in enumerate(seeds)})
+
+
+def of_methods(seeds, column="accuracy"):
+    return said({(name,): {column: own} for name, own in zip("PQR", seeds)}, keys=["protocol.name"])
+
+
+@pytest.mark.parametrize(
+    ("of_q", "verdict"), [([0.8] * 3, "clear"), ([0.9] * 3, "under 1 point"), ([0.95, 0.7, 0.9], "unclear")]
+)
+def test_the_best_method_is_judged_against_the_runner_up(of_q, verdict):
+    text = of_methods([[0.9] * 3, of_q, [0.3] * 3])
+    assert f"the gap between P and Q is {verdict}, and that between P and R is clear." in text
+    assert "between R and Q is clear," in of_methods([[9.0] * 3, [2.0] * 3, [1.0] * 3], "step_s")
+
+
+def test_an_exception_labels_its_values_and_names_its_figure_after_another():
+    ratios = {("P", 10): 1, ("Q", 10): 2, ("R", 10): 6, ("P", 200): 1, ("Q", 200): 1.1, ("R", 200): 1.2}
+    points = {at: {"step_s": [30] * 3, "step_ratio": [ratio] * 3} for at, ratio in ratios.items()}
+    assert answer_on(sweep_of(["protocol.name", *LATENCY], points), "overhead").sentence.endswith(
+        "30 s. But with latency 200 ms, the time of a step is 1.2 times the twin's for R against 1 times for P."
+    )
+
+
+def test_means_over_different_seeds_say_so_and_claim_no_gap_that_the_common_ones_lack():
+    text = of_methods([[0.9, 0.91, 0.3, 0.3], [0.8, 0.81, nan, nan]])
+    assert "is unclear. These means cover different seeds; on their common ones, P does better than Q." in text
+    assert "P and Q differ by under 1 point wherever" in of_methods([[0.9, 0.91, 0.3], [0.9, 0.91, nan]])
+    assert "different seeds" not in of_methods([[0.9, 0.91, nan], [0.5, 0.51, nan]])
+
+
+def test_unclear_conditions_are_named_beside_a_clear_one():
+    tossed = {
+        (0, 0): [0.9, 0.9, 0.9],
+        (1, 0): [0.58, 0.13, 0.46],
+        (0, 1): [0.9, 0.9, 0.6],
+        (1, 1): [0.58, 0.13, 0.46],
+    }
+    points = {
+        (*at, c): {"accuracy": [one - 0.05 * c for one in own]} for at, own in tossed.items() for c in (0, 1)
+    }
+    text = said(points, keys=["a", "b", "c"])
+    assert "comes from c:" in text
+    assert "The effect of a is large on every seed, but needs more seeds" in text
+    assert "It is unclear whether the accuracy moves with b." in text
+
+
+@pytest.mark.parametrize(
+    ("last", "tied", "moves"), [(2, "a, b, c and d", "also moves"), (1.5, "a, b and c", "moves less")]
+)
+def test_conditions_that_tie_are_not_ranked(last, tied, moves):
+    points = {at: {"step_s": [2 ** sum(at[:3]) * last ** at[3]] * 3} for at in product((0, 1), repeat=4)}
+    text = said(points, keys=list("abcd"))
+    assert f"The conditions {tied} tie for the largest clear effect." in text
+    assert f"The time of a step {moves} with d." in text

@@ -22,7 +22,7 @@ def checks_sentence(tables: RunTables) -> str:
     if memory_bytes := figures.get("replay_memory_bytes"):
         period = tables.settings(tables.main)["protocol.replay_steps"]
         sentence += (
-            f" The peers' carried state restarted every {period} steps, as in the twin; replays took up to "
+            f" The peers' carried state restarted every {period} steps; replays took up to "
             f"{format_bytes(memory_bytes)} of a peer's memory."
         )
     if free == 0:

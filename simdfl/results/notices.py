@@ -52,8 +52,8 @@ def own_notices(
     scenario: Scenario, notices: Sequence[str], main: Scenario, of_main: Sequence[str]
 ) -> list[Notice]:
     """Return those `notices` of a baseline that say something new beside the scenario `main` and its notices."""
-    expected = {EXPLODED_UNDER_ATTACK, *inert_notices(scenario)}
-    others = [one for one in map(as_notice, notices) if one not in expected]
+    expected = set(map(_kind, [EXPLODED_UNDER_ATTACK, *inert_notices(scenario)]))
+    others = [one for one in map(as_notice, notices) if _kind(one) not in expected]
     if scenario.protocol.arithmetic == main.protocol.arithmetic:  # chosen for the audit of the main run
         others = [one for one in others if one.code != "unportable_rule"]
     return [notice for notice in [*inert_notices(scenario, main), *others] if notice not in of_main]

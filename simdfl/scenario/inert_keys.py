@@ -35,7 +35,7 @@ from simdfl.support.formatting import listed
 ASKING = (
     *("topology", "network.latency", "network.bandwidth", "network.jitter"),
     *("learning.worker_momentum", "learning.initial_spread", "learning.compression.error_feedback"),
-    *("protocol.validators", "protocol.clip_radius", "protocol.download", "protocol.arithmetic"),
+    *("protocol.clip_radius", "protocol.download", "protocol.arithmetic"),
     "protocol.gossip.degree",
 )
 """The keys that name a method or a condition, so that a run which ignores one answers another question. The other

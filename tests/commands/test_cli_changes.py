@@ -72,7 +72,7 @@ def test_show_imports_no_protocol_to_look_for_notes(monkeypatch: pytest.MonkeyPa
 
 
 def test_the_note_comes_before_the_run(capsys: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def interrupt(*_: Any) -> None:
+    def interrupt(*_: Any, **named: Any) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr("simdfl.execution.scenarios.run_scenarios", interrupt)

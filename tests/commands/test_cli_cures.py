@@ -176,7 +176,7 @@ def test_list_says_under_which_key_a_name_goes(capsys: Any) -> None:
 def test_an_interrupt_names_resume_where_checkpoints_are_kept(
     options: list[str], capsys: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def interrupt(*_: Any) -> None:
+    def interrupt(*_: Any, **named: Any) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr("simdfl.execution.scenarios.run_scenarios", interrupt)

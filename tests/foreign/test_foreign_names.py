@@ -112,7 +112,7 @@ def test_flowers_partitioners_keep_their_guarantees():
     for mode, fixed in (("deterministic", 2), ("first-deterministic", 1)):
         for peer, part in enumerate(split("PathologicalPartitioner", class_assignment_mode=mode)):
             assert set(cases.LABELS[part]) >= {(peer + ahead) % 5 for ahead in range(fixed)}
-    with pytest.raises(UserError, match="10 samples"):
+    with pytest.raises(UserError, match="at least 10"):
         split("DirichletPartitioner", alpha=0.001)
 
 

@@ -163,6 +163,7 @@ TRIALS = {
         Trial({"tau": 0.01}, {"protocol.rule": "self_centred_clip"}, shipped_with("has_own_models")),
     ],
     "protocol.rule.then": Trial("median", {"protocol.rule": {"name": "clip", "then": "mean"}}),
+    "protocol.gossip.order": Trial("adapt_then_combine"),
     "protocol.gossip.partners": Trial("one_peer_exponential", {"topology": "exponential"}),
     "protocol.gossip.degree": [Trial(1), Trial(1, {"protocol.gossip.partners": "random_neighbours"})],
     "protocol.canary_permille": Trial(500),
@@ -284,7 +285,7 @@ TRIALS = {
     ),
     "learning.local_steps.moments": [
         Trial("rescaled", ROUNDS),
-        Trial("rescaled", {"learning.local_steps": {"count": 2}}),
+        Trial("rescaled", {"learning.local_steps": {"count": 2, "optimiser": "adamw"}}),
     ],
     "learning.local_steps.stretches": [Trial(2, ROUNDS), Trial(2, ROUNDS | TOLERANT)],
     "learning.compression.params": Trial(

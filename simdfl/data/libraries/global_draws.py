@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from simdfl.data.libraries.yielded import WHERE, is_pil_image, values_in
-from simdfl.notices import Notice
+from simdfl.notices import OTHER, Notice
 
 Place = tuple[str | int, ...]
 """The keys under which a part stands in a data set, such as ``("bern", "test")``."""
@@ -23,7 +23,8 @@ PROBED = 32
 """Samples that are read again to see whether they are random."""
 FROZEN = Notice(
     f"{WHERE}: draws random numbers for its samples, as a random transform does, and each sample would keep its "
-    "first draw; use learning.augmentation in its place, or set params.draw_once: true if that is meant"
+    "first draw; use learning.augmentation in its place, or set params.draw_once: true if that is meant",
+    OTHER,
 )
 """It marks what was read from a random source, and is the refusal of such training samples."""
 UNSEEDED = (

@@ -74,7 +74,9 @@ def test_where_the_label_tells_the_image_the_control_finds_it_too():
 def test_one_colour_image_in_any_range_is_reconstructed():
     x = np.random.default_rng(0).random((40, 4, 5, 3)) * [1, 2, 4] - [0, 1, 3]
     data = x[:30], np.arange(30) % 3, x[30:], np.arange(10) % 2
-    result = make(THOROUGH | {"learning.dataset": data, "learning.batch_size": 1}).run()
+    result = make(
+        THOROUGH | {"learning.dataset": {"name": data, "params": {"channels": "last"}}, "learning.batch_size": 1}
+    ).run()
     original, found, control = result.leaked_images.astype(int)
     assert np.abs(found - original).mean() < 10 < np.abs(control - original).mean()
     psnr_db = 10 * np.log10(255**2 / np.mean((control - original) ** 2))

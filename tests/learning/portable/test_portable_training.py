@@ -97,8 +97,8 @@ def test_a_local_adamw_step_is_its_formula_in_numpy():
     got, _ = local_steps.make_portable_step(
         optimiser, params, local_steps.begin_portable_steps(optimiser, params), g[None]
     )
-    mean = (1 - 0.9) * g * (one / (one - np.float32(0.9)))
-    square = (1 - 0.95) * (g * g) * (one / (one - np.float32(0.95)))
+    mean = (1 - 0.9) * g * (one / np.float32(1 - 0.9))
+    square = (1 - 0.95) * (g * g) * (one / np.float32(1 - 0.95))
     assert (
         np.asarray(got).tobytes() == (START + -0.1 * (mean / (np.sqrt(square) + 1e-8) + 0.01 * START)).tobytes()
     )

@@ -214,6 +214,6 @@ def test_a_stored_run_has_its_events_and_money_and_replays_its_blocks(tmp_path):
 
 @pytest.mark.parametrize(("cap", "limit"), [(None, 2**24), (20_000_000, 20_000_000)])
 def test_a_large_committee_asks_for_as_much_gas_as_the_chain_allows(cap, limit):
-    large = {"peers.count": 100, "protocol.validators": 40, "chain.tx_gas_cap": cap}
+    large = {"peers.count": 100, "protocol.validators": 40, "chain.tx_gas_cap": cap, "learning.partition": "iid"}
     node = world_of("committee", large).peers[0].node
     assert node.closing_gas() == limit

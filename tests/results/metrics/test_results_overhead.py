@@ -120,7 +120,7 @@ def test_it_can_be_left_out(options, alone):
 def test_a_twin_that_fails_or_is_interrupted_after_a_long_run_costs_no_result(monkeypatch, capsys, alone):
     errors = [KeyboardInterrupt(), KeyboardInterrupt(), MemoryError(), UserError("no memory")]
 
-    def fail(*arguments):
+    def fail(*arguments, **named):
         raise errors.pop()
 
     monkeypatch.setattr(twins, "running", SimpleNamespace(run_scenarios=fail))

@@ -108,7 +108,9 @@ def test_a_flood_of_requests_prolongs_starving():
 def test_the_time_of_an_update_includes_the_skipped_steps():
     result = job(*LONG, PARTITIONED, STRAGGLERS, stallers("rush"))
     ends_s = [row["finished_s"] for row in result.steps]
-    assert result.summary["update_s"] == pytest.approx((ends_s[-1] - ends_s[0]) / sum(is_applied(result)[1:]))
+    all_s = result.summary["update_s"] * sum(is_applied(result)[1:])
+    assert all_s == pytest.approx(result.summary["step_s"] * (len(ends_s) - 1))
+    assert ends_s[-1] - ends_s[0] <= all_s <= result.simulated_s - ends_s[0]  # with the last step's checks
     assert result.summary["update_s"] > result.summary["step_s"]
     assert job(GRACE).summary["update_s"] == job(GRACE).summary["step_s"]
 

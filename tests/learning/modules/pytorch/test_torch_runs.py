@@ -165,7 +165,8 @@ OTHER_WAYS = {
 def test_it_learns_in_every_protocol(changes):
     local = LOCAL if changes.get("protocol") in ({"name": "scaffold"}, {"name": "fedbuff"}) else {}
     rate = {"name": "sgd", "learning_rate": 1.0 if local or "learning.partition" in changes else 0.2}
-    run = simulate(nets.Cnn, changes | local | {"protocol.steps": 40, "learning.optimiser": rate})
+    steps = 60 if changes.get("protocol") == {"name": "async_gossip"} else 40  # it mixes in stale models
+    run = simulate(nets.Cnn, changes | local | {"protocol.steps": steps, "learning.optimiser": rate})
     assert run.figures["accuracy"] > 0.4
 
 

@@ -43,7 +43,12 @@ def unsteady(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "changes", [("protocol.name=verified",), ("protocol.name=btard",), ("learning.local_steps={count: 2}",)]
+    "changes",
+    [
+        ("protocol.name=verified",),
+        ("protocol.name=btard",),
+        ("learning.local_steps={count: 2, optimiser: adamw}",),
+    ],
 )
 def test_validators_see_the_first_bits(unsteady, changes):
     unsteady()

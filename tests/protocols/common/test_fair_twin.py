@@ -131,7 +131,7 @@ def test_jobs_that_differ_in_b_share_their_twin():
 
 @pytest.mark.extended
 def test_a_sweep_has_the_twin_s_accuracy_and_a_run_its_fees():
-    run = simdfl.simulate(VERIFIED, twin=False)
+    run = simdfl.simulate(VERIFIED, {"beacon.paired": True}, twin=False)  # as in a sweep
     twin = simdfl.simulate(SMALL | {"protocol.name": "all_reduce"})
     [row] = simdfl.vary(VERIFIED, workers=1).runs.to_dict("records")
     assert run.figures["fees_eth"] == int(run.figures["fees_wei"]) / 1e18 > 0

@@ -54,6 +54,9 @@ AS_MEANT = SPARE_STEPS
 RIGHT_RESULTS = "0.10.0.dev3"
 """The revision from which data, modules and optimisers give the right result where they gave a notice."""
 
+HOSTS = "0.10.0.dev4"
+"""The revision from which hosts take time to handle messages, and updates can overlap with their exchange."""
+
 REVISIONS = (
     FIRST,
     AS_LIBRARIES_DO,
@@ -69,6 +72,7 @@ REVISIONS = (
     SAFE_DEFAULTS,
     SPARE_STEPS,
     RIGHT_RESULTS,
+    HOSTS,
 )
 """All that an audit can execute, oldest first. The last is :data:`simdfl.REVISION`."""
 

@@ -72,7 +72,7 @@ class Contributions:
         values = {}
         self.instead = {}
         if self._replaying is None:
-            updates = self._learning.owed(state, self._facts.steps[step].randomness, step, contributors)
+            updates = self._learning.owed(state, self._facts, step, contributors)
         else:
             updates = self._replaying.owed(state, step, contributors)
         for contributor, owed in updates.items():
@@ -101,9 +101,9 @@ class Contributions:
         parts, value, left_out = self._learning.send(owed, before)
         if self._is_sent(step, contributor, parts, value):
             return GradientStatus.OWED, value
-        canary_seed, randomness = self._canary_seed(step, contributor), self._facts.steps[step].randomness
+        canary_seed = self._canary_seed(step, contributor)
         if canary_seed is not None:
-            planted = self._learning.owed(state, randomness, step, [contributor], canary_seed)[contributor]
+            planted = self._learning.owed(state, self._facts, step, [contributor], canary_seed)[contributor]
             parts, value, _ = self._learning.send(planted, before)
             if self._is_sent(step, contributor, parts, value):
                 return GradientStatus.PLANTED, value

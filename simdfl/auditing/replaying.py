@@ -27,7 +27,7 @@ class Replaying:
         continuing = [peer for peer in contributors if self._facts.posted_before(step, peer) is not None]
         before = dict.fromkeys(contributors, Carried()) | {peer: self._after[peer] for peer in continuing}
         moments = {peer: carried.moments for peer, carried in before.items()}
-        updates = self._learning.request(state, self._facts.steps[step].randomness, step, moments)
+        updates = self._learning.request(state, self._facts, step, moments)
         for peer, update in updates.items():
             self.residuals[peer] = before[peer].residual
             _, _, residual = self._learning.send(update.value(), before[peer].residual)

@@ -204,14 +204,12 @@ class Steps:
                 return None
             found, rows = facts.steps[step], []
             if replaying is None:
-                owed = learning.owed(state, found.randomness, step, facts.who_matters(step))
+                owed = learning.owed(state, facts, step, facts.who_matters(step))
             else:
                 owed = replaying.owed(state, step, found.roots)
             for contributor in list(owed):
                 if self._known.get((step, contributor)) is GradientStatus.PLANTED:  # a canary is valid
-                    owed |= learning.owed(
-                        state, found.randomness, step, [contributor], facts.canary_seed(step, contributor)
-                    )
+                    owed |= learning.owed(state, facts, step, [contributor], facts.canary_seed(step, contributor))
                 before = b"" if facts.posted_before(step, contributor) is None else left_out[contributor]
                 _, values, left_out[contributor] = learning.send(owed[contributor], before)
                 if contributor in (found.counted or ()):

@@ -7,7 +7,7 @@ from typing import Any
 
 from simdfl.formats.defaults import complete_keys, complete_parameters, fill_empty_shares, frozen
 from simdfl.formats.old_keys import move_partition
-from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, SAFE_DEFAULTS, SPARE_STEPS
+from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, RIGHT_RESULTS, SAFE_DEFAULTS, SPARE_STEPS
 from simdfl.scenario.manifest_settings import FORMAT, name_draws
 
 SPARSE = "simdfl.manifest.v2"
@@ -19,6 +19,13 @@ WITHDRAWN = {
     f"only commit {FIRST_COMMIT} of simdfl compares it with its folder",
 }
 """Why a file of these formats is not audited."""
+ADDED_SINCE: dict[str, dict[str, Any]] = {
+    RESOLVED: {"spare_steps": 0, "overlap": False},
+    SAFE_DEFAULTS: {"spare_steps": 0, "overlap": False},
+    SPARE_STEPS: {"overlap": False},
+    RIGHT_RESULTS: {"overlap": False},
+}
+"""By the revision of a manifest in today's format, the keys of ``protocol`` that it lacks, as they were then."""
 
 
 def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
@@ -29,18 +36,19 @@ def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
     ValueError
         If its configuration has a form that no release has written.
     """
-    if manifest["format"] != SPARSE and manifest.get("version") not in (RESOLVED, SAFE_DEFAULTS, SPARE_STEPS):
+    if manifest["format"] != SPARSE and str(manifest.get("version")) not in ADDED_SINCE:
         return manifest
     settings = deepcopy(manifest["configuration"])
     try:
         if manifest["format"] != SPARSE:
-            if manifest["version"] != SPARE_STEPS:
-                settings["protocol"]["spare_steps"] = 0
-            fill_empty_shares(settings["learning"])
+            settings["protocol"] |= ADDED_SINCE[manifest["version"]]
+            if manifest["version"] != RIGHT_RESULTS:
+                fill_empty_shares(settings["learning"])
             return manifest | {"configuration": settings}
         draws = name_draws(manifest)
         move_partition(settings)
         complete_keys(settings, "job")
+        settings["protocol"] |= ADDED_SINCE[RIGHT_RESULTS]
         complete_parameters(settings["learning"])
         fill_empty_shares(settings["learning"])
         contracts, compression = settings["contracts"], settings["learning"]["compression"]

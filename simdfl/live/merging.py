@@ -119,7 +119,7 @@ class _Replayed(World):
         """Give a peer the record and the weights that its process had at the end of a step."""
         step, history, job, peers = finished.event.step, peer.history, peer.job, list[Any](self.peers)
         state = self._states[finished.before]
-        record = StepRecord(step, state, history.randomness[step], history.at_work[step])
+        record = peer.new_record(step, state)
         record.contributors, peer.records = list(history.posted[step]), {step: record}
         for contributor in finished.arrived:  # it matched the commitment, so it is the one in their journal
             own = peers[contributor].own_gradients[step]

@@ -77,6 +77,15 @@ class Processor:
             self._resume()
         return done
 
+    def cancel(self, done: Event) -> None:
+        """Drop what is left of the work that :meth:`submit` has returned `done` for; that then never happens."""
+        was_running = bool(self._tasks) and self._tasks[0].done is done
+        if was_running:
+            self.report_running()
+        self._tasks = sorted(task for task in self._tasks if task.done is not done)
+        if was_running:
+            self._resume()
+
     def report_running(self) -> None:
         """Report what has been done of the running task, as when it is pre-empted or the run ends."""
         if self._tasks:

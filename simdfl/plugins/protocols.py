@@ -273,7 +273,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             | BEACON_KEYS
             | {"protocol.exchange", "protocol.rollback_steps", "protocol.checks", "protocol.replay_steps"}
             | {"protocol.spare_steps", "protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
-            | {"protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
+            | {"protocol.overlap", "protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
             | {
                 "membership",
                 "learning.local_steps.stretches",
@@ -302,7 +302,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
         Traits(
             pattern="all",
             sends="parts",
-            keys=_BASELINE_KEYS | _TOLERANCE_KEYS | {"protocol.replay_steps"},
+            keys=_BASELINE_KEYS | _TOLERANCE_KEYS | {"protocol.replay_steps", "protocol.overlap"},
             decisions=OF_SENDERS | OF_AGGREGATORS,
         ),
     ),
@@ -313,7 +313,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             sends="gradients",
             adds_central_noise=True,
             sends_aggregates=True,
-            keys=_BASELINE_KEYS | _SERVER_KEYS,
+            keys=_BASELINE_KEYS | _SERVER_KEYS | {"protocol.overlap"},
             decisions=OF_SENDERS,
         ),
     ),

@@ -9,12 +9,14 @@ import numpy as np
 
 from simdfl.aggregation import Rule, RuleSession, needs_root
 from simdfl.kernel.actor import Life
+from simdfl.learning.optimisation.forecast import seeding_step
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import StepFinished
+from simdfl.protocols.overlap import OwnUpdates
 from simdfl.protocols.training import ModelState, Training
 from simdfl.rng import Rng
 from simdfl.support.memo import Memo
@@ -62,7 +64,8 @@ class BaselineJob:
 
     def randomness(self, step: int) -> bytes:
         """Return the public randomness that names a step's batches: nobody needs to trust it here."""
-        return self._randomness.get(step, lambda: self.rng.batch_randomness(step))
+        seeding = seeding_step(self.training.optimiser, step)
+        return self._randomness.get(seeding, lambda: self.rng.batch_randomness(seeding))
 
     def session(self, aggregator: int, layers: tuple[int, ...] = ()) -> RuleSession:
         """Return one aggregator's use of the rule; every aggregator and step has randomness of its own."""
@@ -91,6 +94,7 @@ class BaselinePeer(Peer):
         self.job = job
         self.state: ModelState = job.training.genesis
         self._left_out = b""
+        self._updates = OwnUpdates(self, job.training)
 
     def turn(self, step: int) -> Turn:
         """Return what a behaviour may look at."""
@@ -106,7 +110,7 @@ class BaselinePeer(Peer):
 
         contributors, shapes = self.job.contributors(step), self.job.training.shapes
         return Turn(
-            step, self.index, everyone, contributors, gradient_of, ask=ask, weights=state.params, shapes=shapes
+            step, self.index, everyone, contributors, gradient_of, ask=ask, weights=state.start, shapes=shapes
         )
 
     def has_crashed(self, step: int) -> bool:
@@ -120,7 +124,9 @@ class BaselinePeer(Peer):
             self.job.training.announce(self.state, randomness, step, self.job.contributors(step))
         elif self.job.training.engine.gains_by_threads:
             self.job.training.anticipate(self.state, randomness, step, self.job.contributors(step))
-        yield from self.compute_gradient(self.job.training.engine, turn)
+        yield from self._updates.compute(turn, self.state)
+        if step + 1 < self.job.steps:
+            self._updates.begin_next(turn, self.state)
         yield from self.hold_back(turn)
 
     def contribution(self, step: int) -> np.ndarray:

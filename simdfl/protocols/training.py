@@ -23,6 +23,7 @@ from simdfl.learning.engine.peer_state import Carried, History, WithMomentum
 from simdfl.learning.engine.states import shared_states
 from simdfl.learning.leakage.receiver import Receiver
 from simdfl.learning.optimisation.compression import Packing, Whole
+from simdfl.learning.optimisation.forecast import Forecasting, starting_weights
 from simdfl.learning.optimisation.optimisers import Optimiser
 from simdfl.learning.partitioning.private_shards import BatchOpening, Shards
 from simdfl.learning.poison import Poison, Records
@@ -41,12 +42,17 @@ SHOWN_PLACES = 3
 
 @dataclass(frozen=True)
 class ModelState:
-    """Parameters (d,) float32 and optimiser state, with the digest of both and the engine's handle."""
+    """Parameters (d,) float32 and optimiser state, with the digest of both and the handle of `start`."""
 
     digest: bytes
     params: np.ndarray
     opt_state: Any
     handle: bytes
+
+    @property
+    def start(self) -> np.ndarray:
+        """The weights (d,) from which updates are computed: the parameters, or with overlap their forecast."""
+        return starting_weights(self.params, self.opt_state)
 
 
 class Training:
@@ -107,6 +113,7 @@ class Training:
         self._handles: dict[int, GradientHandle] = {}
         self._unread: set[int] = set()
         self._updates = Memo(shared_states(len(params), 64))
+        self._forecasts = Memo(2)
         self._evaluations = Memo(64)
         self._made: WeakValueDictionary[int, ModelState] = WeakValueDictionary()
         self.genesis = self.make_state(params, optimiser.init(params))
@@ -114,7 +121,7 @@ class Training:
     def make_state(self, params: np.ndarray, opt_state: Any) -> ModelState:
         """Return the state of parameters (d,) and optimiser arrays, with its true digest."""
         params.flags.writeable = False  # all peers share them
-        handle = self.engine.put(params, is_frozen=True)
+        handle = self.engine.put(starting_weights(params, opt_state), is_frozen=True)
         name = digest_of_pieces(
             "simdfl/state", [canonical_values(params).data], self.optimiser.state_pieces(opt_state)
         )
@@ -133,7 +140,18 @@ class Training:
 
     def _handle(self, state: ModelState) -> bytes:
         """Return the engine's name of a state; it may have dropped the parameters for those of many stretches."""
-        return state.handle if self.engine.has(state.handle) else self.engine.put(state.params)
+        return state.handle if self.engine.has(state.handle) else self.engine.put(state.start)
+
+    @property
+    def overlaps(self) -> bool:
+        """Whether peers compute an update while those of the step before travel."""
+        return isinstance(self.optimiser, Forecasting)
+
+    def forecast(self, state: ModelState) -> np.ndarray:
+        """Return the ``start`` (d,) of the state that any aggregate leads to, in a job that :attr:`overlaps`."""
+        optimiser = self.optimiser
+        assert isinstance(optimiser, Forecasting)
+        return self._forecasts.get(state.digest, lambda: optimiser.forecast(state.params, state.opt_state))
 
     def has_made(self, state: object) -> bool:
         """Return whether a state that somebody sent has the digest that it says: it was computed here."""
@@ -245,7 +263,7 @@ class Training:
 
     def make_stretch(self, state: ModelState, seed: BatchSeed, number: int, moved: np.ndarray) -> np.ndarray:
         """Return what a stretch of a round adds to `moved` (d,), the way from the common weights to its start."""
-        handle = self.engine.put(state.params - moved) if number else self._handle(state)
+        handle = self.engine.put(state.start - moved) if number else self._handle(state)
         population, poison = self._records_of(seed)
         piece = stretch_seed(seed, number)
         return self.engine.request(handle, piece, poison, population).value()

@@ -37,7 +37,7 @@ MUST_APPLY = Mark("It is refused, in place of a notice, if none of the protocols
 DERIVED = Mark("Unless it is stated, a verified job derives it; see :mod:`simdfl.scenario.verification`.")
 HALF_PERCENT = 50
 """Shares that recover the secret of a dealing with only one, % of the receivers."""
-BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks", "replay_steps", "spare_steps"})
+BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks", "replay_steps", "spare_steps", "overlap"})
 """The keys of the section ``protocol`` that a job declares, but from which none of its random draws follow."""
 
 
@@ -51,10 +51,13 @@ class NoEffect:
         What follows "has no effect" in the notice.
     holds : callable
         Takes the whole scenario.
+    cure : str
+        The setting that ends the condition, if a refusal is to offer one.
     """
 
     words: str
     holds: Callable[[Any], Any]
+    cure: str = ""
 
 
 def protocol_traits(scenario: Any) -> Traits:
@@ -92,6 +95,45 @@ def replay_steps(settings: Any) -> int:
     """Return the period after which a verified job's peers restart their state; 0 if they replay none."""
     has_state = settings.learning.compression.feedback > 0 or replays_moments(settings)
     return int(min(settings.protocol.replay_steps, settings.protocol.steps)) if has_state else 0
+
+
+def _where_staked(holds: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    return lambda settings: protocol_traits(settings).has_stakes and holds(settings)
+
+
+def _downloads_weights(settings: Any) -> bool:
+    protocol = settings.protocol
+    return protocol_traits(settings).has_server and (protocol.participation < 1 or protocol.download == "weights")
+
+
+OBSTACLES_TO_OVERLAP = (
+    NoEffect(
+        "where only validators can recompute an update, as each step waits for them",
+        _where_staked(needs_evidence),
+        "public data, exact or portable arithmetic, and no error feedback without protocol.replay_steps",
+    ),
+    NoEffect(
+        "with canaries, which are drawn only when their step opens",
+        _where_staked(lambda settings: settings.protocol.canary_permille),
+        "protocol.canary_permille: 0",
+    ),
+    NoEffect(
+        "with validators, which begin only when their step opens",
+        _where_staked(lambda settings: settings.protocol.validators),
+        "protocol.validators: 0 and protocol.checks: all",
+    ),
+    NoEffect(
+        "where clients download weights, as they then lack the optimiser's state for a forecast",
+        _downloads_weights,
+        "protocol.participation: 1 and protocol.download: aggregate",
+    ),
+)
+
+
+def overlaps(settings: Any) -> bool:
+    """Return whether a job's peers compute each update while those of the step before travel."""
+    is_asked = settings.protocol.overlap and protocol_traits(settings).uses("protocol.overlap")
+    return bool(is_asked) and not any(obstacle.holds(settings) for obstacle in OBSTACLES_TO_OVERLAP)
 
 
 def can_convict(settings: Any) -> bool:

@@ -35,7 +35,7 @@ from simdfl.support.formatting import listed
 ASKING = (
     *("topology", "network.latency", "network.bandwidth", "network.jitter"),
     *("learning.worker_momentum", "learning.initial_spread", "learning.compression.error_feedback"),
-    *("protocol.clip_radius", "protocol.download", "protocol.arithmetic"),
+    *("protocol.clip_radius", "protocol.download", "protocol.arithmetic", "protocol.overlap"),
     "protocol.gossip.degree",
 )
 """The keys that name a method or a condition, so that a run which ignores one answers another question. The other
@@ -129,11 +129,16 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
             continue  # every protocol and optimiser obeys it; only rescaling depends on them
         if not traits.uses(key):
             yield key, f"in the protocol {protocol!r}"
-        elif found := next((mark for mark, keys in CONDITIONS if key in keys and mark.holds(scenario)), None):
+        elif found := _condition(scenario, key):
             is_declared = traits.has_stakes and not is_within(key, marked(Scenario, UNDECLARED))
             is_drawn_from = is_declared and key.removeprefix("protocol.") not in BESIDE_CONTRACTS
             redraws = is_drawn_from and not scenario.beacon.paired
             yield key, found.words + REDRAWS * redraws
+
+
+def _condition(scenario: Scenario, key: str) -> NoEffect | None:
+    """Return the first condition that holds of those under which a key has no effect."""
+    return next((mark for mark, keys in CONDITIONS if key in keys and mark.holds(scenario)), None)
 
 
 def idle_keys(scenario: Scenario) -> Iterator[Idle]:
@@ -152,6 +157,8 @@ def _way_out(scenario: Scenario, key: str) -> str:
     traits = protocol_traits(scenario)
     if is_within(key, ["topology"]):
         return "leave it out, or set network.routing: overlay"
+    if traits.uses(key) and (found := _condition(scenario, key)) and found.cure:
+        return f"leave it out, or use {found.cure}"
     user = None if traits.uses(key) else protocol_for(key) or Protocol().name
     return f"leave it out, or set protocol.name: {user}" if user else "leave it out"
 

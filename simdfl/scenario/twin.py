@@ -1,7 +1,7 @@
 """The twin of a scenario: the same training on the same network and seed, by plain all-reduce.
 
 Overhead is a ratio to it. It has no attackers, as it would not survive them, but it keeps the faults of honest
-peers, which belong to the conditions, and the restarts of a job with replays, which belong to the method.
+peers, which belong to the conditions, and a job's overlap and restarts, which belong to the method.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from pydantic import BaseModel
 
 from simdfl.plugins.protocols import SHIPPED, Traits, traits_if_valid
-from simdfl.scenario.applicability import protocol_traits, replay_steps
+from simdfl.scenario.applicability import overlaps, protocol_traits, replay_steps
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.inert_keys import inert_keys
 from simdfl.scenario.schema import Scenario, scenario_digest
@@ -44,6 +44,7 @@ def unverified_twin(scenario: Scenario) -> Scenario:
     if _twin_protocol(scenario) in SHIPPED:  # an own twin may share its protocol's parameters
         trained = _reset(trained, ("protocol", "params"))
     protocol = {"name": _twin_protocol(scenario), "rule": RuleConfig(), "replay_steps": _restarts(scenario)}
+    protocol["overlap"] = overlaps(scenario)
     changes = {
         "protocol": trained.protocol.model_copy(update=protocol),
         "network": trained.network.model_copy(update={"server": None}),

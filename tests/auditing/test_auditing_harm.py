@@ -213,7 +213,7 @@ def frame(folder: Path) -> int:
         states.append(learning.update(states[-1], aggregate))
     before, during, after = states[-3:]
     honest = [maker for maker in step.counted if maker > 2]
-    right = learning.owed(during, step.randomness, STEP, honest)
+    right = learning.owed(during, facts, STEP, honest)
     for at in np.flatnonzero(np.abs(after.params) > np.abs(during.params)):  # rounding may forget their last bit
         for sign in (1, -1):
             first, second = aggregates[STEP - 1 : STEP + 1].copy()
@@ -223,7 +223,7 @@ def frame(folder: Path) -> int:
             moved = learning.update(before, first)
             if learning.digest(learning.update(moved, second)) != learning.digest(after):
                 continue
-            seen = learning.owed(moved, step.randomness, STEP, honest)
+            seen = learning.owed(moved, facts, STEP, honest)
             differ = [maker for maker in honest if not np.array_equal(seen[maker], right[maker])]
             if len(differ) == 1:
                 aggregates[STEP - 1 : STEP + 1] = first, second

@@ -17,6 +17,7 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.peer`: the state of one peer, and its view of the chain.
 * :mod:`~simdfl.protocols.verified.back_off`: who sends a transaction that any one peer may send.
 * :mod:`~simdfl.protocols.verified.choice`: which gradient a peer commits to.
+* :mod:`~simdfl.protocols.verified.computing`: when it computes that, with overlap or without.
 * :mod:`~simdfl.protocols.verified.exchange`: the whole exchange, in which every peer gets every gradient.
 * :mod:`~simdfl.protocols.verified.partitioned.summing`: the partitioned exchange, a checked all-reduce.
 * :mod:`~simdfl.protocols.verified.requests`: requests and responses for missing data.
@@ -73,6 +74,7 @@ from simdfl.protocols.verified.attendance import Attendance
 from simdfl.protocols.verified.beacon.recovery import Recovery
 from simdfl.protocols.verified.beacon.state import Beacon, DealtEpoch
 from simdfl.protocols.verified.choice import Choice
+from simdfl.protocols.verified.computing import Computing
 from simdfl.protocols.verified.deviations import (
     DeviantCourt,
     DeviantMembership,
@@ -121,6 +123,7 @@ class VerifiedPeer(Member):
         evidence = ObservedEvidence(self, self.beacon, requests)
         self.checks = ObservedChecks(self, evidence, self.membership, self.sums)
         self.checker = ObservedChecker(self, self.checks)
+        self.computing = Computing(self, self.checker)
         self.court = DeviantCourt(self, self.checks, evidence)
         self.attendance = Attendance(self)
         self.repeats = Repeats(self, self.checker)
@@ -182,6 +185,7 @@ class VerifiedPeer(Member):
         yield from self.attendance.attend(record, work)
         self.ahead_s = 0.0  # none of the following work was precomputed
         self.checker.begin(record.step)
+        self.computing.begin_next(record)
         yield from self.end_step(record)
 
     def end_step(self, record: StepRecord) -> Life:
@@ -204,10 +208,9 @@ class VerifiedPeer(Member):
         step = yield from self.membership.catch_up(step)
         if self.index in self.history.unseated:
             raise Removed(self.history.unseated[self.index])
-        randomness, at_work = self.history.randomness[step], self.history.at_work[step]
-        drawn = {draw.validator: draw.suspect for draw in self.history.draws[step]}
-        saved = {mark: self.saved[mark] for mark in self.history.rollbacks.in_checkpoint(step)}
-        record = StepRecord(step, self.state, randomness, at_work, drawn.get(self.index), saved=saved)
+        record = self.new_record(step, self.state)
+        record.suspect = {draw.validator: draw.suspect for draw in self.history.draws[step]}.get(self.index)
+        record.saved = {mark: self.saved[mark] for mark in self.history.rollbacks.in_checkpoint(step)}
         self.keep(record)
         self.beacon.forget()
         self.court.after_step_opened(step)
@@ -227,8 +230,8 @@ class VerifiedPeer(Member):
         if self.newest_step > record.step or not (is_at_work or is_candidate) or not self.has_data(self.index):
             return
         turn, run = self.turn(record), self.job.terms.run
-        self.job.training.announce(record.state, record.randomness, record.step, turn.contributors)
-        yield from self.compute_gradient(self.job.training.engine, turn)
+        self.job.training.announce(record.state, record.batch_randomness, record.step, turn.contributors)
+        yield from self.computing.finish(turn, record)
         gradient = self.own_gradients[record.step] = self.choice.gradient(record)
         if self.job.terms.sum_s:
             yield self.spend("projection", self.durations.sketching_s())

@@ -28,7 +28,7 @@ def make_turn(
         return job.gradient(record, peer, device, poison)
 
     def ask(peer: int, poison: Poison) -> None:
-        seed = batch_seed(record.randomness, record.step, peer)
+        seed = batch_seed(record.batch_randomness, record.step, peer)
         job.training.ask(record.state, seed, poison)
 
     roster = tuple(record.at_work)
@@ -41,6 +41,6 @@ def make_turn(
         foresight,
         ask,
         skipped=skipped,
-        weights=record.state.params,
+        weights=record.state.start,
         shapes=job.training.shapes,
     )

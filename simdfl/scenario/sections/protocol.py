@@ -10,6 +10,7 @@ from simdfl.scenario.applicability import (
     DERIVED,
     LIVE,
     MUST_APPLY,
+    OBSTACLES_TO_OVERLAP,
     UNDECLARED,
     NoEffect,
     protocol_traits,
@@ -186,6 +187,12 @@ class Protocol(Section):
         default="whole",
         description="How verified exchanges updates: each to every peer (whole), or as an all-reduce whose sum "
         "is checked with sketches, and which falls back to whole updates if the check fails (partitioned).",
+    )
+    overlap: Annotated[bool, *OBSTACLES_TO_OVERLAP] = Field(
+        default=False,
+        description="Compute each update, from forecast weights, while those of the step before travel: in "
+        "all_reduce, parameter_server, and verified with checkers. With local steps, it lowers the default rate "
+        "of the outer optimiser.",
     )
     rollback_steps: Annotated[WholeOrAuto, LIVE, DERIVED, MUST_APPLY] = Field(
         default=0,

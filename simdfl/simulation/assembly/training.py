@@ -16,6 +16,7 @@ from simdfl.learning.engine.states import own_rows, shared_states
 from simdfl.learning.model import Model
 from simdfl.learning.modules.ways import require_right_export
 from simdfl.learning.optimisation.compression import LARGEST_HALF, make_packing
+from simdfl.learning.optimisation.forecast import Forecasting
 from simdfl.learning.optimisation.optimisers import check_steps, make_optimiser
 from simdfl.learning.partitioning.private_shards import Shards
 from simdfl.learning.portable.known_results import require_known_results
@@ -29,7 +30,7 @@ from simdfl.plugins.registry import is_own
 from simdfl.protocols.training import Training
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import replay_steps, replays_moments
+from simdfl.scenario.applicability import overlaps, replay_steps, replays_moments
 from simdfl.scenario.manifest_settings import learning_rate
 from simdfl.simulation.assembly.recipe import early_ends, with_loaders_drop_last
 
@@ -140,6 +141,8 @@ def make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> Tr
             "learning.compression: its size_bytes charges an update of the nominal model as few bytes as one "
             "of the real model; let it grow with its argument, which is the nominal number of parameters"
         )
+    if overlaps(scenario):
+        optimiser = Forecasting.of(optimiser)
     training = Training(engine, optimiser, params, shards, packing, partition, momentum)
     if traits.is_checked:
         notices += _guard_recomputations(training)

@@ -105,12 +105,12 @@ class Checks:
 
     def _weights_of(self, step: int) -> Life:
         """Return the own record of a step, or one with fetched weights; None if these are unavailable."""
-        peer, history = self._peer, self._peer.history
+        peer = self._peer
         if step in peer.records:
             return peer.records[step]
         is_genesis = step == 0 and peer.job.terms.replay_steps  # a replay needs it even if it is unconfirmed
         state = peer.job.training.genesis if is_genesis else (yield from self._membership.fetch(step))
-        return None if state is None else StepRecord(step, state, history.randomness[step], history.at_work[step])
+        return None if state is None else peer.new_record(step, state)
 
     def _examine(self, record: StepRecord, suspect: int, until_s: float, wide: float, narrow: float) -> Life:
         """Return the finding on the gradient that `suspect` committed to in a step.
@@ -187,7 +187,7 @@ class Checks:
         With a `canary_seed`, the segment is that of the canary.
         """
         job, me, number = self._peer.job, self._peer.index, self._evidence.drawn_stretch_of(record.step, suspect)
-        seed = batch_seed(record.randomness, record.step, suspect, canary_seed)
+        seed = batch_seed(record.batch_randomness, record.step, suspect, canary_seed)
         steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
         return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
 

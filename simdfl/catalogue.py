@@ -26,6 +26,7 @@ from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.optimisation.optimisers import OPTIMISERS
 from simdfl.learning.optimisation.schedules import SCHEDULES
 from simdfl.learning.partitioning.partitioners import PARTITIONS
+from simdfl.network.hosts import HOSTS
 from simdfl.network.strategies import STRATEGIES
 from simdfl.plugins.registry import parameters_of
 from simdfl.scenario.catalogue import CATALOGUE_FILE, KINDS_AT
@@ -58,6 +59,7 @@ REGISTRIES: Mapping[str, Mapping[str, Any]] = {
     "latencies": dict.fromkeys(topologies.LATENCIES),
     "shares": dict.fromkeys(topologies.SHARES),
     "bandwidths": dict.fromkeys([*topologies.BANDWIDTHS, UNLIMITED]),
+    "hosts": HOSTS,
     "local_optimisers": LOCAL_OPTIMISERS,
     "losses": LOSS_MAKERS,
     **DOCUMENTED,

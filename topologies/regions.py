@@ -67,12 +67,15 @@ class RegionLatency:
         Median one-way delay in seconds, symmetric.
     jitter : (r, r) float64
         Relative excess of the 90th percentile over the median, symmetric.
+    stream_bps : (r, r) float64, optional
+        The measured rate of one TCP stream from row to column, bits per second; NaN where none was measured.
     """
 
     name: str
     regions: tuple[str, ...]
     one_way_s: np.ndarray
     jitter: np.ndarray
+    stream_bps: np.ndarray | None = None
 
     def __post_init__(self) -> None:
         self.one_way_s.setflags(write=False)

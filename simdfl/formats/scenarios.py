@@ -14,6 +14,10 @@ from simdfl.support.trees import value_at
 
 SECTIONS = frozenset({"protocol", "peers", "network", "learning", "beacon", "chain", "contracts", "output"})
 """Every release has written these out."""
+NETWORK_KEYS = frozenset(
+    {"fidelity", "latency", "shares", "bandwidth", "jitter_tail", "loss", "schedule", "gossip"}
+)
+"""Likewise, of the section ``network``."""
 ONCE_IGNORED = {
     "protocol.checks": 0,
     "protocol.replay_steps": 0,
@@ -37,6 +41,7 @@ def upgrade(settings: Settings) -> list[Notice]:
         A sentence for each setting that is not simulated as it was written.
     """
     _add_spare_steps(settings)
+    _add_ideal_hosts(settings)
     differences = _from_old_keys(settings)
     _free_former_defaults(settings)
     return differences
@@ -68,6 +73,13 @@ def _add_spare_steps(settings: Settings) -> None:
     others = frozen()["job"]["protocol"].keys() - {"spare_steps"}
     if settings.keys() >= SECTIONS and isinstance(protocol, dict) and protocol.keys() >= others:
         protocol.setdefault("spare_steps", 0)
+
+
+def _add_ideal_hosts(settings: Settings) -> None:
+    """Let the hosts of a file that was written out without ``network.host`` take no time, as in its run."""
+    network = settings.get("network")
+    if settings.keys() >= SECTIONS and isinstance(network, dict) and network.keys() >= NETWORK_KEYS:
+        network.setdefault("host", {"name": "ideal"})
 
 
 def _free_former_defaults(settings: Settings) -> None:

@@ -74,7 +74,11 @@ class TcpTransport:
 
     def exchange_s(self, size_bytes: int, copies: int) -> float:
         """Return how long `copies` messages take on the slowest link."""
-        return Pace(self.slowest_bps).seconds(size_bytes, copies)
+        return Pace(self.slowest_bps, host=self._conditions.host_profile).seconds(size_bytes, copies)
+
+    def host_s(self, size_bytes: int) -> float:
+        """Return what the scenario expects of a host; the real one takes its own time."""
+        return self._conditions.host_profile.seconds(size_bytes)
 
     def paths_s(self, size_bytes: int, copies: int) -> float:
         """Return 0: all peers are connected directly."""

@@ -5,9 +5,9 @@ travel is the business of a :class:`~simdfl.network.transport.Transport`.
 
 ``conditions`` holds what a scenario says of the links, and ``links`` the same in whole numbers. ``event`` moves
 control messages over them, and the package ``compiled`` does the same, faster. The package ``bulk`` moves longer
-messages as flows, at the rates that ``throughput`` and ``tcp`` allow. ``routing`` relays messages where peers
-connect only to their neighbours, and ``pace`` estimates transfer times for deadlines. ``compiler`` decides when
-machine code pays, and ``warm_up`` has it loaded or compiled.
+messages as flows, at the rates that ``throughput`` and ``tcp`` allow. ``hosts`` delays messages before that.
+``routing`` relays them where peers connect only to their neighbours, and ``pace`` estimates transfer times for
+deadlines. ``compiler`` decides when machine code pays, and ``warm_up`` has it loaded or compiled.
 
 It may import ``kernel`` and the bottom layer.
 """

@@ -10,9 +10,11 @@ from __future__ import annotations
 
 from array import array
 from dataclasses import dataclass, replace
+from math import isnan, nan
 
 import numpy as np
 
+from simdfl.network.hosts import IDEAL, HostProfile
 from simdfl.network.routes import Routes
 from simdfl.network.tcp import CONTROLS
 from simdfl.network.throughput import STOCK_BUFFER_BYTES, Goodput, stream_goodput
@@ -57,6 +59,10 @@ class Conditions:
         Parallel TCP streams from one host to another.
     host_region : int, optional
         The region of the host that :meth:`with_host` adds.
+    host_profile, server_profile : HostProfile
+        What the software of each peer, and of that further host, adds to a transfer.
+    region_stream_bps : (r, r) float array, optional
+        The measured rate of one TCP stream between regions; NaN where it follows from the socket buffer.
     """
 
     regions: np.ndarray
@@ -73,6 +79,9 @@ class Conditions:
     socket_buffer_bytes: float = STOCK_BUFFER_BYTES
     connections: int = 1
     host_region: int | None = None
+    host_profile: HostProfile = IDEAL
+    server_profile: HostProfile = IDEAL
+    region_stream_bps: np.ndarray | None = None
 
     def __post_init__(self) -> None:
         """Refuse conditions that no network can have."""
@@ -102,10 +111,27 @@ class Conditions:
         """Return the graph's bandwidth from `source` to `target`, without access links; infinite unless given."""
         return np.inf if self.routes is None else self.routes.between(source, target)[1]
 
-    def goodput(self, round_trip_s: float, loss: float) -> Goodput:
-        """Return what the streams from one host to another carry together, if no link limits them."""
-        one = stream_goodput(CONTROLS[self.transport], round_trip_s, loss, self.socket_buffer_bytes)
+    def round_trip_s(self, source: int, target: int) -> float:
+        """Return the round trip between two hosts, without jitter."""
+        return 0.0 if source == target else self.one_way_s(source, target) + self.one_way_s(target, source)
+
+    def goodput(self, source: int, target: int, round_trip_s: float, loss: float) -> Goodput:
+        """Return what the streams from one host to another carry together, if no link limits them.
+
+        A measured rate stands for the buffer that gives it, so it falls as loss or the round trip grow.
+        """
+        control, buffer_bytes = CONTROLS[self.transport], self.socket_buffer_bytes
+        if not isnan(measured := self._stream_bps(source, target) / 8.0):
+            if self.transport == "ideal":
+                return Goodput(self.connections * measured, False)
+            modelled = stream_goodput(control, self.round_trip_s(source, target), 0.0, buffer_bytes)
+            buffer_bytes *= measured / modelled.bytes_per_s
+        one = stream_goodput(control, round_trip_s, loss, buffer_bytes)
         return Goodput(self.connections * one.bytes_per_s, one.is_limited_by_loss)
+
+    def _stream_bps(self, source: int, target: int) -> float:
+        streams = self.region_stream_bps
+        return nan if streams is None else float(streams[self.regions[source], self.regions[target]])
 
     def narrowest_bps(self, n_peers: int) -> float:
         """Return the lowest bandwidth of any link of the peers, which are the first hosts, in bits per second."""
@@ -122,11 +148,13 @@ class Conditions:
         latency[:r, :r] = self.region_latency_s
         jitter = np.zeros((r + 1, r + 1))
         jitter[:r, :r] = self.region_jitter
+        streams = self.region_stream_bps
         return replace(
             self,
             regions=np.append(self.regions, r if self.host_region is None else self.host_region),
             region_latency_s=latency,
             region_jitter=jitter,
+            region_stream_bps=None if streams is None else np.pad(streams, (0, 1), constant_values=nan),
             access_latency_s=np.append(self.access_latency_s, access_latency_s),
             up_bps=np.append(self.up_bps, up_bps),
             down_bps=np.append(self.down_bps, down_bps),

@@ -6,6 +6,7 @@ import re
 import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from math import isnan
 from typing import Any, BinaryIO
 
 import numpy as np
@@ -18,7 +19,7 @@ from simdfl.data.tabular import Table, from_columns, key_of, read_matrix, read_t
 from simdfl.data.tabular.matrix import matrix_in
 from simdfl.data.tabular.numerals import is_missing, is_quantity
 from simdfl.data.tabular.rows import find_separator, split_rows
-from simdfl.data.tabular.units import SECONDS, scale, split_unit
+from simdfl.data.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
 from simdfl.errors import UserError
 from topologies.edge_lists import named_ends, names_ends
 from topologies.latency_names import EXTREME, TYPICAL, Kind, is_latency, kind_in, preference
@@ -35,6 +36,10 @@ WIDEST_PAIRS = 100
 MEASURE = re.compile(r"rtt|ping|roundtrip|oneway|owd|latenc|delay|^(avg|average|mean|median|p50|value|time|)$")
 """Vague names, which do in a file that is known to hold latencies."""
 UNIT = re.compile(r"(?:[(\[_]|\bin )(\w+)\b|\b(ms|milliseconds|seconds)\b", re.IGNORECASE)
+STREAM = "stream"
+"""The column with the measured rate of one TCP stream, without its unit."""
+STREAM_BPS = (1e3, 1e12)
+"""Its least and its largest value."""
 HEADER = ("from", "to", "source", "target", "src", "dst", "destination")
 
 
@@ -52,6 +57,8 @@ class Measured:
         The column's name or the matrix's title, which may say whether they are round trips.
     has_unit : bool
         Whether the unit was stated; else it was taken for milliseconds.
+    stream_bps : (r, r) float array, optional
+        The rate of one TCP stream from row to column; NaN where none is given.
     """
 
     name: str
@@ -60,6 +67,7 @@ class Measured:
     label: str = ""
     has_unit: bool = True
     notes: Sequence[str] = ()
+    stream_bps: np.ndarray | None = None
 
 
 def read_latencies(raw: bytes, name: str) -> Measured:
@@ -262,19 +270,39 @@ def _from_pairs(table: Table) -> Measured:
     _check_sites(len(spelt), table.name)
     sites = natural_order(spelt.values())
     index = {site: number for number, site in enumerate(sites)}
-    samples: dict[tuple[int, int], list[float]] = {}
-    for a, b, value in zip(*pairs, values.tolist()):
-        if not np.isnan(value):
-            samples.setdefault((index[a], index[b]), []).append(value)
-    seconds = np.full((len(sites), len(sites)), np.nan)
-    for pair, taken in samples.items():
-        seconds[pair] = taken[0] if len(taken) == 1 else np.median(taken)
-    if any(len(set(taken)) > 1 for taken in samples.values()):
+    cells = [(index[a], index[b]) for a, b in zip(*pairs)]
+    seconds, do_latencies_differ = _medians(cells, values, len(sites))
+    stream_bps, do_rates_differ = _medians(cells, _stream_bps(table, ends), len(sites))
+    if do_latencies_differ or do_rates_differ:
         notes.append(f"{table.name}: where a pair has several values, their median is used.")
     label = table.columns[column] if kind_in(table.columns[column]) else table.title
-    return Measured(
-        table.name, sites, seconds, label, factor is not None or _have_units(table.cells[column]), notes
-    )
+    has_unit = factor is not None or _have_units(table.cells[column])
+    has_streams = not np.isnan(stream_bps).all()
+    return Measured(table.name, sites, seconds, label, has_unit, notes, stream_bps if has_streams else None)
+
+
+def _medians(cells: Sequence[tuple[int, int]], values: np.ndarray, side: int) -> tuple[np.ndarray, bool]:
+    """Return the square matrix of each cell's median, or NaN; and whether any cell has different values."""
+    samples: dict[tuple[int, int], list[float]] = {}
+    for cell, value in zip(cells, values.tolist()):
+        if not isnan(value):
+            samples.setdefault(cell, []).append(value)
+    medians = np.full((side, side), np.nan)
+    for cell, taken in samples.items():
+        medians[cell] = taken[0] if len(taken) == 1 else np.median(taken)
+    return medians, any(len(set(taken)) > 1 for taken in samples.values())
+
+
+def _stream_bps(table: Table, ends: tuple[int, int]) -> np.ndarray:
+    """Return each row's rate of one stream, NaN if it is empty; no values if no column states rates."""
+    for column, name in enumerate(table.columns):
+        key, factor = split_unit(name, BITS_PER_SECOND)
+        if key == STREAM and factor is not None and column not in ends:
+            bps = table.numbers(column, scale(BITS_PER_SECOND, factor))
+            for row in np.flatnonzero((bps < STREAM_BPS[0]) | (bps > STREAM_BPS[1]))[:1]:
+                raise table.mistake(row, column, "is no rate; use 1 kbit/s to 1 Tbit/s, or leave the cell empty")
+            return bps
+    return np.empty(0)
 
 
 def _site_key(name: str) -> str:
@@ -360,7 +388,9 @@ def one_way(measured: Measured, kind: Kind | None) -> tuple[RegionLatency, list[
             "give the file as the topology, whose links may have latencies"
         )
     seconds = (seconds + seconds.T) / 4.0 if chosen == "round_trip" else seconds
-    return RegionLatency(name, tuple(sites), seconds, np.full(seconds.shape, DEFAULT_JITTER)), notes
+    if (streams := measured.stream_bps) is not None:
+        streams = np.where(np.isnan(streams), streams.T, streams)
+    return RegionLatency(name, tuple(sites), seconds, np.full(seconds.shape, DEFAULT_JITTER), streams), notes
 
 
 def site_named(name: str, sites: Sequence[str]) -> int | None:

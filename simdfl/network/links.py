@@ -152,7 +152,7 @@ class Links:
     def goodput(self, source: int, target: int) -> Goodput:
         """Return what TCP carries from one host to another now, if no link limits it."""
         round_trip_ns = self.between(source, target)[0] + self.between(target, source)[0]
-        return self.conditions.goodput(round_trip_ns / NS, self.loss)
+        return self.conditions.goodput(source, target, round_trip_ns / NS, self.loss)
 
     def slowest_ps(self, source: int, target: int) -> int:
         """Return the picoseconds that a byte takes on the narrowest link from one host to another."""

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from weakref import WeakKeyDictionary
 
 import networkx as nx
 import numpy as np
@@ -17,6 +18,7 @@ from simdfl.network.conditions import Conditions
 from simdfl.network.event import EventTransport
 from simdfl.network.flow.offers import Offers, Waits
 from simdfl.network.gossip import Gossip
+from simdfl.network.hosts import IDEAL, Host, is_handled
 from simdfl.network.links import Links
 from simdfl.network.message import Message, Traffic
 from simdfl.network.pace import Pace, find_pace
@@ -84,6 +86,10 @@ class Network:
         if gossip is not None:
             gossip.attach(env, self.transport, neighbours[: self.n_peers], rng, validate_s)
         self._env = env
+        profiles = [conditions.host_profile] * self.n_peers + [conditions.server_profile]
+        self._hosts = {index: Host(env, profile) for index, profile in enumerate(profiles) if profile != IDEAL}
+        self.handled_ns = WeakKeyDictionary[Message, int]()
+        """For how long a host has held each message back, the last time that it was sent."""
         self._validate_s = validate_s
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
         self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
@@ -203,9 +209,12 @@ class Network:
         """Return whether a peer has been offline for over ``NOTICED_S``, so that others have detected it."""
         return self.is_down(peer) and self._env.now > to_seconds(self.transport.down_since_ns[peer]) + NOTICED_S
 
-    def incoming(self, peer: int) -> Iterable[tuple[Message, float]]:
-        """Return the bulk messages that a peer is receiving, and the seconds that each still needs."""
-        return self.transport.bulk.incoming(peer, first_ns(self._env.now))
+    def incoming(self, peer: int) -> Iterator[tuple[Message, float]]:
+        """Yield the bulk messages for a peer that flow or that a host holds, and the seconds that each needs."""
+        yield from self.transport.bulk.incoming(peer, first_ns(self._env.now))
+        for source, host in self._hosts.items():
+            for message, left_s in () if self.is_down(source) else host.pending(peer):
+                yield message, left_s + message.size_bytes / self.transport.links.alone_bytes_per_s(source, peer)
 
     def neighbours(self, peer: int) -> list[int]:
         """Return the overlay neighbours of a peer, ascending."""
@@ -232,12 +241,32 @@ class Network:
         inbox = self.transport.inboxes[origin]
         if inbox is not None:
             inbox.deliver(message.topic, message.step, origin, message)
-        self._spread(message, origin, first_hops)
+        others = [*range(origin), *range(origin + 1, self.n_peers)]
+        self._through_host(message, origin, others, partial(self._spread, message, origin, first_hops))
+
+    def _through_host(
+        self, message: Message, source: int, targets: Collection[int], send: Callable[[], object]
+    ) -> None:
+        """Call ``send()`` when the source's host has handled a copy for each target, and is online."""
+        if source not in self._hosts or not is_handled(message):
+            self._when_online(source, send)
+            return
+        asked_ns = first_ns(self._env.now)
+
+        def release() -> None:
+            self.handled_ns[message] = first_ns(self._env.now) - asked_ns
+            self._when_online(source, send)
+
+        self._hosts[source].handle(message, targets, release)
+
+    def _when_online(self, peer: int, action: Callable[[], object]) -> None:
+        if self.is_down(peer):
+            self.when_back(peer, partial(self._when_online, peer, action))
+        else:
+            action()
 
     def _spread(self, message: Message, origin: int, first_hops: Sequence[int] | None) -> None:
-        if self.is_down(origin):
-            self.when_back(origin, partial(self._spread, message, origin, first_hops))
-        elif self.gossip is not None and first_hops is None:
+        if self.gossip is not None and first_hops is None:
             self.gossip.publish(message, origin)
         elif self._router is not None and first_hops is None and self._is_plain_update(message, origin):
             self._router.share(message)
@@ -250,8 +279,19 @@ class Network:
         is_update = message.traffic == Traffic.GRADIENT and message.size_bytes > SHORT_BYTES
         return is_update and not self.transport.is_checked(message, origin)
 
+    def _dispatch(self, message: Message, source: int, targets: Sequence[int]) -> None:
+        """Carry copies once the source's host has handled them."""
+        is_shared = self._router is not None and self._router.is_shared(message)
+
+        def send() -> None:
+            if is_shared:  # the router may have forgotten that meanwhile
+                self.share(message)
+            self.carry(message, source, targets)
+
+        self._through_host(message, source, targets, send)
+
     def carry(self, message: Message, source: int, targets: Sequence[int]) -> None:
-        """Put copies on their way, past admission control; the infrastructure host is reached directly."""
+        """Put copies on their way, past admission control and host; a server or chain is reached directly."""
         if self._router is None or source == self.host:
             self.transport.direct(message, source, targets)
             return
@@ -284,7 +324,7 @@ class Network:
             self.when_back(source, partial(self.send, message, target, source))
             return True
         if not self._is_looked_at(message, source, target):
-            self.carry(message, source, (target,))
+            self._dispatch(message, source, (target,))
             return True
         if not self._takes(message, source, target):
             self.on_rejected(message, source, target)
@@ -310,7 +350,7 @@ class Network:
         inbox = self.transport.inboxes[target]
         assert inbox is not None
         inbox.on_taken(message.topic, message.size_bytes)
-        self.carry(message, source, (target,))
+        self._dispatch(message, source, (target,))
 
     def _is_looked_at(self, message: Message, source: int, target: int) -> bool:
         """Return whether a message is subject to the target's admission control."""
@@ -356,7 +396,7 @@ class Network:
         elif targets:
             if is_same and len(targets) > 1:
                 self.share(message)
-            self.carry(message, source, targets)
+            self._dispatch(message, source, targets)
 
     def bytes_by_class(self) -> dict[str, np.ndarray]:
         """Return the bytes each peer has sent so far, by traffic class."""

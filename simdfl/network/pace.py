@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import permutations
+from functools import partial
+from itertools import combinations, permutations
 from math import inf
 
 import networkx as nx
 import numpy as np
 
 from simdfl.network.conditions import Conditions
+from simdfl.network.hosts import IDEAL, HostProfile
 from simdfl.network.paths import Paths
 
 
@@ -26,11 +28,15 @@ class Pace:
     crowded_bps : float
         What is left for one peer's messages when all send, and their paths share links.
     connection_bps, round_trip_s : float
-        TCP's goodput on the longest connection, and the round trip of that.
+        TCP's goodput on the slowest connection, and the longest round trip.
     relayed : float
         The load of the busiest connection, in units of all that one peer sends; 0 without relays.
     hops : int
         The most connections that a message takes in a row.
+    host : HostProfile
+        Of the peers.
+    slowest_ends : pair of int
+        The hosts of the slowest connection.
     """
 
     link_bps: float
@@ -39,6 +45,8 @@ class Pace:
     round_trip_s: float = 0.0
     relayed: float = 0.0
     hops: int = 1
+    host: HostProfile = IDEAL
+    slowest_ends: tuple[int, int] = (0, 0)
 
     def seconds(self, size_bytes: float, copies: int = 1) -> float:
         """Return how long it takes if every peer sends, or gets, `copies` messages on as many connections.
@@ -47,6 +55,16 @@ class Pace:
         >>> pace.seconds(1), pace.seconds(1, copies=10), pace.seconds(1, copies=20)
         (1.0, 1.0, 2.0)
         """
+        return self.hosts_s(size_bytes, copies) + self.links_s(size_bytes, copies)
+
+    def hosts_s(self, size_bytes: float, copies: int = 1) -> float:
+        """Return the hosts' part of that time; a relay that adds up what passes sends a message of its own."""
+        if not copies:
+            return 0.0
+        return self.host.seconds(copies * size_bytes) + (self.hops - 1) * self.host.seconds(size_bytes)
+
+    def links_s(self, size_bytes: float, copies: int = 1) -> float:
+        """Return the links' part of that time."""
         bits = 8.0 * size_bytes if copies else 0.0
         links_s = copies * bits / min(self.link_bps, self.crowded_bps)
         connection_s = max(1.0, copies * self.relayed) * bits / self.connection_bps
@@ -64,24 +82,36 @@ def find_pace(conditions: Conditions, overlay: nx.Graph, pattern: str, paths: Pa
         connections, hops = paths.loads()
     elif pattern == "all" and conditions.routes is not None:
         connections.update(permutations(range(n), 2))
-    if pattern == "server":
-        round_trip_s = _longest_round_trip_s(conditions, ((peer, n) for peer in range(n)))
-    elif connections or conditions.routes is not None:
-        round_trip_s = _longest_round_trip_s(conditions, connections or overlay.edges)
-    else:
-        round_trip_s = _longest_round_trip_s(conditions, permutations(_outermost(conditions, n), 2))
+
+    def pairs() -> Iterable[tuple[int, int]]:
+        if pattern == "server":
+            return ((peer, n) for peer in range(n))
+        if connections or conditions.routes is not None:
+            return connections or overlay.edges
+        return combinations(_outermost(conditions, n), 2)
+
+    farthest = max(pairs(), key=lambda ends: conditions.round_trip_s(*ends), default=(0, 0))
+    slowest = farthest if conditions.region_stream_bps is None else _slowest(conditions, pairs())
     return Pace(
         kept * conditions.narrowest_bps(n),
         kept * (n - 1) * _least_share_bps(conditions, connections) if connections else inf,
-        8.0 * conditions.goodput(round_trip_s, conditions.loss).bytes_per_s,
-        round_trip_s,
+        _connection_bps(conditions, slowest),
+        conditions.round_trip_s(*farthest),
         max(connections.values()) / (n - 1) if hops > 1 else 0.0,
         hops,
+        conditions.host_profile,
+        slowest,
     )
 
 
-def _longest_round_trip_s(conditions: Conditions, pairs: Iterable[tuple[int, int]]) -> float:
-    return max((conditions.one_way_s(a, b) + conditions.one_way_s(b, a) for a, b in pairs), default=0.0)
+def _connection_bps(conditions: Conditions, ends: tuple[int, int]) -> float:
+    return 8.0 * conditions.goodput(*ends, conditions.round_trip_s(*ends), conditions.loss).bytes_per_s
+
+
+def _slowest(conditions: Conditions, pairs: Iterable[tuple[int, int]]) -> tuple[int, int]:
+    """Return the connection with the least goodput; a measured rate need not be the same in both directions."""
+    both_ways = (ends for pair in pairs for ends in permutations(pair, 2))
+    return min(both_ways, key=partial(_connection_bps, conditions), default=(0, 0))
 
 
 def _outermost(conditions: Conditions, n: int) -> list[int]:

@@ -51,6 +51,10 @@ class Router:
         if message.size_bytes > SHORT_BYTES and message not in self._spreading:
             self._spreading[message] = Spread(self, message)
 
+    def is_shared(self, message: Message) -> bool:
+        """Return whether a message spreads."""
+        return message in self._spreading
+
     def send(self, message: Message, source: int, targets: Iterable[int]) -> None:
         """Bring a message to peers; each gets a copy of its own, unless it is shared."""
         spread = self._spreading.get(message)

@@ -32,7 +32,8 @@ class SimulatedTransport:
 
     @property
     def up_bps(self) -> float:
-        return self._present * float(self._network.conditions.up_bps[self._index])
+        conditions = self._network.conditions
+        return conditions.host_profile.through(self._present * float(conditions.up_bps[self._index]))
 
     @property
     def down_bps(self) -> float:
@@ -40,7 +41,8 @@ class SimulatedTransport:
 
     @property
     def slowest_bps(self) -> float:
-        return self._network.conditions.narrowest_bps(self._network.n_peers)
+        conditions = self._network.conditions
+        return conditions.host_profile.through(conditions.narrowest_bps(self._network.n_peers))
 
     @property
     def connection_bps(self) -> float:
@@ -51,14 +53,18 @@ class SimulatedTransport:
 
     def _slowest_connection_bps(self) -> float:
         pace, links = self._network.pace(), self._network.transport.links
-        bps = 8.0 * links.conditions.goodput(pace.round_trip_s * links.latency_factor, links.loss).bytes_per_s
+        round_trip_s = links.conditions.round_trip_s(*pace.slowest_ends) * links.latency_factor
+        bps = 8.0 * links.conditions.goodput(*pace.slowest_ends, round_trip_s, links.loss).bytes_per_s
         if links.conditions.routes is not None:
             bps = min(bps, self._present * links.conditions.routes.narrowest_bps)
         return bps if pace.hops == 1 else min(bps, links.bandwidth_factor * pace.link_bps) / pace.hops
 
     def exchange_s(self, size_bytes: int, copies: int) -> float:
-        at_start = 1.0 - self._network.conditions.loss
-        return self._network.pace().seconds(size_bytes, copies) * at_start / self._present
+        pace, at_start = self._network.pace(), 1.0 - self._network.conditions.loss
+        return pace.hosts_s(size_bytes, copies) + pace.links_s(size_bytes, copies) * at_start / self._present
+
+    def host_s(self, size_bytes: int) -> float:
+        return self._network.conditions.host_profile.seconds(size_bytes)
 
     def paths_s(self, size_bytes: int, copies: int) -> float:
         return self.exchange_s(size_bytes, copies) if self._network.pace().crowded_bps < inf else 0.0

@@ -75,8 +75,8 @@ class LocalKnowledge:
             return
         links = self.network.conditions
         bps = min(links.up_bps[source], links.down_bps[target], links.link_bps(source, target))
-        round_trip_s = links.one_way_s(source, target) + links.one_way_s(target, source)
-        bps = min(bps, 8.0 * links.goodput(round_trip_s, links.loss).bytes_per_s)
+        round_trip_s = links.round_trip_s(source, target)
+        bps = min(bps, 8.0 * links.goodput(source, target, round_trip_s, links.loss).bytes_per_s)
         in_flight = bps / 8.0 * round_trip_s if round_trip_s else 0.0
         size_bytes = int(min(message.size_bytes, max(FIRST_WINDOW, in_flight)))
         stub = Message("JUNK", message.step, source, None, size_bytes - HEADER_BYTES, message.traffic)

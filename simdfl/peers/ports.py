@@ -52,7 +52,7 @@ class Transport(Protocol):
 
     @property
     def up_bps(self) -> float:
-        """Present goodput of the own uplink."""
+        """Present goodput of the own host and uplink together."""
 
     @property
     def down_bps(self) -> float:
@@ -60,7 +60,7 @@ class Transport(Protocol):
 
     @property
     def slowest_bps(self) -> float:
-        """The lowest bandwidth among the job's peers; a deployment declares it with the job."""
+        """The least rate at which any of the job's peers sends; a deployment declares it with the job."""
 
     @property
     def connection_bps(self) -> float:
@@ -68,6 +68,9 @@ class Transport(Protocol):
 
     def exchange_s(self, size_bytes: int, copies: int) -> float:
         """Return how long it takes at present if every peer sends `copies` messages, shared links included."""
+
+    def host_s(self, size_bytes: int) -> float:
+        """Return how long a peer's idle host handles one message before it leaves."""
 
     def paths_s(self, size_bytes: int, copies: int) -> float:
         """Return the same as far as relays and shared links limit it; 0 with direct connections."""

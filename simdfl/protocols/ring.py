@@ -57,7 +57,8 @@ def faster_ring(network: Network, part_bytes: int) -> list[int]:
     def hop_s(source: int, target: int, sharing: int = 1) -> float:
         """Return the time of one hop; in trees, a relay sends in at least two directions at once."""
         uplink_s = sharing * 8 * part_bytes / float(conditions.up_bps[source])
-        return max(uplink_s, sending_s(source, target)) + conditions.one_way_s(source, target)
+        host_s = conditions.host_profile.seconds(sharing * part_bytes)
+        return host_s + max(uplink_s, sending_s(source, target)) + conditions.one_way_s(source, target)
 
     busy_s: dict[object, float] = defaultdict(float)
     for peer, owner in permutations(range(n), 2):

@@ -24,6 +24,8 @@ KINDS_AT = {
     "network.latency": ("latencies",),
     "network.shares": ("shares",),
     "network.bandwidth": ("bandwidths",),
+    "network.host.name": ("hosts",),
+    "network.server.host.name": ("hosts",),
     "network.gossip.name": ("gossip",),
     "learning.dataset.name": ("datasets",),
     "learning.partition.name": ("partitions",),

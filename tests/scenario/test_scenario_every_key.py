@@ -216,6 +216,10 @@ TRIALS = {
     "network.access_latency_ms": Trial(500),
     "network.shares": Trial(list(names_at("network.shares"))[-1], {"peers.count": 9}),
     "network.loss": Trial(0.2),
+    **below("network.host", {}, name="hivemind", rate_mbps=0.1, exchange_ms=3000),
+    **below(
+        "network.server.host", {"network.server.host": "ideal"}, name="hivemind", rate_mbps=0.1, exchange_ms=3000
+    ),
     "network.socket_buffer_mb": [Trial(0.05, BULK), Trial(0.05, BULK | {"network.transport": "ideal"})],
     "network.connections": [Trial(4, BULK | {"network.socket_buffer_mb": 0.05}), Trial(4)],
     "network.routing": Trial("overlay", BULK | {"topology": {"name": "ring"}}),

@@ -20,7 +20,7 @@ class LinkTiming(Peer):
         self.inbox.on_taken = self._note_taken
 
     def sending_s(self, size_bytes: int) -> float:
-        """Return the transmission time of `size_bytes` on this peer's uplink."""
+        """Return the time for which `size_bytes` occupy this peer's host and uplink."""
         return 8.0 * size_bytes / self.transport.up_bps
 
     def receiving_s(self, size_bytes: int) -> float:
@@ -28,8 +28,8 @@ class LinkTiming(Peer):
         return 8.0 * size_bytes / self.transport.down_bps
 
     def connection_s(self, size_bytes: int) -> float:
-        """Return the time that the slowest connection needs for `size_bytes`, on any access links."""
-        return 8.0 * size_bytes / self.transport.connection_bps
+        """Return the time that a host and the slowest connection need for `size_bytes`, on any access links."""
+        return self.transport.host_s(size_bytes) + 8.0 * size_bytes / self.transport.connection_bps
 
     def farthest_s(self, size_bytes: int, copies: int) -> float:
         """Return how long the worst path needs if every peer sends `copies` messages. No grace is shorter.

@@ -27,6 +27,7 @@ from simdfl.scenario.sections.learning import PartitionConfig as PartitionConfig
 from simdfl.scenario.sections.learning import Privacy as Privacy
 from simdfl.scenario.sections.learning import ScheduleConfig as ScheduleConfig
 from simdfl.scenario.sections.network import GossipConfig as GossipConfig
+from simdfl.scenario.sections.network import HostConfig as HostConfig
 from simdfl.scenario.sections.network import Network as Network
 from simdfl.scenario.sections.network import ServerConfig as ServerConfig
 from simdfl.scenario.sections.network import SpellConfig as SpellConfig

@@ -50,6 +50,22 @@ class SpellConfig(Section):
     loss: float = Field(default=0.0, ge=0, lt=1, description="Additional probability of packet loss.")
 
 
+class HostConfig(Section):
+    """The time that a host's software takes to handle updates, models and other bulk messages."""
+
+    name: Registered = Field(
+        default="ideal",
+        description="Profile: the transport of live runs (live), Hivemind on cloud machines (hivemind), or no "
+        "cost (ideal).",
+    )
+    rate_mbps: Mbps | None = Field(
+        default=None, description="Rate at which it handles what it sends, Mbit/s; null: the profile's."
+    )
+    exchange_ms: Milliseconds | None = Field(
+        default=None, description="Fixed time that it adds to each exchange, ms; null: the profile's."
+    )
+
+
 _BESIDE_FIXED_LATENCY = NoEffect("beside network.latency_ms", lambda s: s.network.latency_ms is not None)
 
 
@@ -69,6 +85,7 @@ class ServerConfig(Section):
         default=None, description="Its upload, Mbit/s; null: 10 Gbit/s, unless network.bandwidth is unlimited."
     )
     downlink_mbps: Mbps | None = Field(default=None, description="Its download, Mbit/s; null: likewise.")
+    host: HostConfig | None = Field(default=None, description="Its own software's time; null: network.host.")
 
     @property
     def is_equidistant(self) -> bool:
@@ -109,7 +126,7 @@ _BESIDE_FIXED_JITTER = NoEffect("beside network.jitter_ms", lambda s: s.network.
 
 
 class Network(Section):
-    """Latencies, bandwidths and losses of the links."""
+    """Latencies, bandwidths and losses of the links, and the time that hosts take."""
 
     fidelity: Annotated[Literal["auto", "event", "kernel"], IGNORED_LIVE] = Field(
         default="auto",
@@ -188,6 +205,7 @@ class Network(Section):
         description="Whom a peer connects to: any other (direct), or only its neighbours, who relay (overlay).",
     )
     loss: float = Field(default=0.0, ge=0, lt=1, description="Probability that a packet is lost and resent.")
+    host: HostConfig = Field(default_factory=HostConfig, description="The time that hosts take for messages.")
     server: ServerConfig | None = Field(
         default=None, description="The server or store; null: in the most central region, at 10 Gbit/s."
     )

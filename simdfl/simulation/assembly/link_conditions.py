@@ -12,6 +12,7 @@ from simdfl.errors import UserError, unknown_name
 from simdfl.kernel import Environment
 from simdfl.network import Conditions, Network
 from simdfl.network.device_tables import Device
+from simdfl.network.hosts import HOSTS, HostProfile
 from simdfl.network.latency_tables import site_named
 from simdfl.network.routes import Routes
 from simdfl.network.schedule import Schedule, Spell
@@ -19,10 +20,11 @@ from simdfl.network.throughput import MEBIBYTE
 from simdfl.notices import notify
 from simdfl.peers.behaviour import Behaviour
 from simdfl.plugins.protocols import traits_of
+from simdfl.plugins.registry import find_object
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
+from simdfl.scenario.sections import HostConfig, ServerConfig, SpellConfig
 from simdfl.scenario.sections import Network as NetworkSection
-from simdfl.scenario.sections import ServerConfig, SpellConfig
 from simdfl.simulation.assembly.overlay import draw_overlay as draw_overlay
 from simdfl.simulation.assembly.placement import (
     coarse_or_none,
@@ -90,6 +92,8 @@ def draw_conditions(
     one_way_s, jitter = np.array(latency.one_way_s), np.array(latency.jitter)
     if section.latency_ms is not None:
         one_way_s = np.full_like(one_way_s, section.latency_ms * 1e-3)
+    host = _host_profile("network.host", section.host)
+    own_host = section.server and section.server.host
     return Conditions(
         regions=regions,
         region_latency_s=one_way_s,
@@ -104,6 +108,18 @@ def draw_conditions(
         region_names=latency.regions,
         socket_buffer_bytes=section.socket_buffer_mb * MEBIBYTE,
         connections=section.connections,
+        host_profile=host,
+        server_profile=_host_profile("network.server.host", own_host) if own_host else host,
+        region_stream_bps=latency.stream_bps,
+    )
+
+
+def _host_profile(key: str, config: HostConfig) -> HostProfile:
+    """Return the named profile, with the values that the section states in place of its own."""
+    named = find_object(f"{key}.name", config.name, HOSTS, HostProfile)
+    return HostProfile(
+        named.rate_bps if config.rate_mbps is None else config.rate_mbps * 1e6,
+        named.exchange_s if config.exchange_ms is None else config.exchange_ms * 1e-3,
     )
 
 

@@ -1,0 +1,142 @@
+"""The time that hosts take to handle messages: serialising, copying, signing, and starting an exchange.
+
+A copy is charged once, at its sender, for the work at both ends. In an exchange every host sends about as much as
+it receives, so each pays its own total, and the simulation needs one timer for all copies of a message.
+
+The cost is that of the training software. It falls on updates and models of any size, and on other bulk messages
+between peers, such as evidence. The traffic of chain and beacon, control messages and relaying are free.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+
+from simpy.events import Event
+
+from simdfl.kernel import Environment
+from simdfl.network.message import Message, Traffic
+from simdfl.network.tcp import SHORT_BYTES
+
+
+@dataclass(frozen=True)
+class HostProfile:
+    """What a host's software adds to the time of a transfer.
+
+    Parameters
+    ----------
+    rate_bps : float
+        The rate at which it handles the copies that it sends, bits per second.
+    exchange_s : float
+        The fixed time of one exchange. It delays each message, but does not keep the host busy.
+    """
+
+    rate_bps: float = inf
+    exchange_s: float = 0.0
+
+    def seconds(self, size_bytes: float) -> float:
+        """Return how long an idle host takes for an exchange in which it sends `size_bytes` in all.
+
+        >>> HostProfile(rate_bps=80.0, exchange_s=2.0).seconds(30)
+        5.0
+        """
+        return self.exchange_s + 8.0 * size_bytes / self.rate_bps
+
+    def through(self, link_bps: float) -> float:
+        """Return the rate of a message that passes this host and then a link.
+
+        >>> HostProfile(rate_bps=30.0).through(60.0)
+        20.0
+        """
+        return link_bps if self.rate_bps == inf else 1.0 / (1.0 / self.rate_bps + 1.0 / link_bps)
+
+
+IDEAL = HostProfile()
+HOSTS = {
+    "ideal": IDEAL,
+    "live": HostProfile(3e9, 0.0003),  # by benchmarks/live_host.py
+    "hivemind": HostProfile(1.17e9, 2.28),  # by benchmarks/hivemind_rounds.py
+}
+
+
+def is_handled(message: Message) -> bool:
+    """Return whether a message costs its host time."""
+    is_bulk = message.size_bytes > SHORT_BYTES
+    return message.traffic == Traffic.GRADIENT or (message.traffic == Traffic.CONTROL and is_bulk)
+
+
+@dataclass(slots=True, eq=False)
+class _Batch:
+    """The copies of one message, and for how long they would still occupy an idle host."""
+
+    message: Message
+    targets: Collection[int]
+    release: Callable[[], object]
+    work_s: float
+
+
+class Host:
+    """One host's queues of outgoing messages.
+
+    Messages of one topic queue, and topics share the host equally. So a checkpoint that an attacker has requested
+    slows a gradient down, but cannot hold it back.
+    """
+
+    def __init__(self, env: Environment, profile: HostProfile) -> None:
+        self._env = env
+        self._profile = profile
+        self._queues: dict[str, deque[_Batch]] = {}
+        self._starting: deque[tuple[float, _Batch]] = deque()
+        """The messages that wait out the fixed time, and until when."""
+        self._counted_s = 0.0
+        self._timer: Event | None = None
+
+    def handle(self, message: Message, targets: Collection[int], release: Callable[[], object]) -> None:
+        """Call ``release()`` when the copies of a message for all `targets` are ready to leave."""
+        self._catch_up()
+        work_s = 8.0 * message.size_bytes * len(targets) / self._profile.rate_bps
+        self._queues.setdefault(message.topic, deque()).append(_Batch(message, targets, release, work_s))
+        self._plan()
+
+    def pending(self, target: int) -> Iterator[tuple[Message, float]]:
+        """Yield the messages for a target that have not left, and the seconds that each may still need here."""
+        now_s = self._env.now
+        for ready_s, batch in self._starting:
+            if target in batch.targets:
+                yield batch.message, ready_s - now_s
+        for queue in self._queues.values():
+            ready_s = self._counted_s + self._profile.exchange_s
+            for batch in queue:
+                ready_s += batch.work_s * len(self._queues)
+                if target in batch.targets:
+                    yield batch.message, ready_s - now_s
+
+    def _catch_up(self) -> None:
+        """Credit the time that has passed to the first message of each topic."""
+        passed_s = self._env.now - self._counted_s
+        self._counted_s = self._env.now
+        for queue in self._queues.values():
+            queue[0].work_s = max(0.0, queue[0].work_s - passed_s / len(self._queues))
+
+    def _plan(self) -> None:
+        """Set the timer for the message that is through next."""
+        if self._timer is not None:
+            self._timer.callbacks.clear()
+            self._timer = None
+        if self._queues:
+            first = min((queue[0] for queue in self._queues.values()), key=lambda batch: batch.work_s)
+            through_s = self._env.now + first.work_s * len(self._queues)
+            self._timer = self._env.at(through_s, partial(self._finish, first.message.topic))
+
+    def _finish(self, topic: str) -> None:
+        self._timer = None
+        self._catch_up()
+        ready_s = self._env.now + self._profile.exchange_s
+        self._starting.append((ready_s, self._queues[topic].popleft()))
+        if not self._queues[topic]:
+            del self._queues[topic]
+        self._env.at(ready_s, lambda: self._starting.popleft()[1].release())
+        self._plan()

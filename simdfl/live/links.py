@@ -155,5 +155,6 @@ class FrameReader(asyncio.Protocol):
                 return
             if len(buffer) < end:
                 return
-            self._take(bytes(buffer[LENGTH_BYTES:end]), after_s if end > SHORT_BYTES else 0.0)
+            rest = bytes(memoryview(buffer)[LENGTH_BYTES:end])
+            self._take(rest, after_s if end > SHORT_BYTES else 0.0)
             del buffer[:end]

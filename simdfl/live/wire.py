@@ -23,7 +23,7 @@ import numpy as np
 
 from contracts_model import Terms
 from contracts_model.verification import ELEMENT_BYTES, transcript_bytes
-from simdfl.crypto.hashing import digest
+from simdfl.crypto.hashing import digest_of_pieces
 from simdfl.crypto.signatures import SIGNATURE_BYTES, Keypair, recover
 from simdfl.errors import CryptoError, SimdflError
 from simdfl.learning.engine.gradients import TrainingDivergedError
@@ -143,8 +143,8 @@ class Wire:
         length = (SIGNATURE_BYTES + len(body)).to_bytes(LENGTH_BYTES)
         return length + keypair.sign(self._digest(body)) + body
 
-    def _digest(self, body: bytes) -> bytes:
-        return digest("simdfl/frame", self._terms.run, body)
+    def _digest(self, body: bytes | memoryview) -> bytes:
+        return digest_of_pieces("simdfl/frame", [self._terms.run], [body])
 
     def length(self, header: bytes) -> int:
         """Return how many bytes follow the first :data:`LENGTH_BYTES` of a frame.
@@ -166,7 +166,7 @@ class Wire:
         BadFrame
             If no member of this job has signed it, or it holds no message.
         """
-        signature, raw = rest[:SIGNATURE_BYTES], rest[SIGNATURE_BYTES:]
+        signature, raw = rest[:SIGNATURE_BYTES], memoryview(rest)[SIGNATURE_BYTES:]
         source = self._members.get(recover(self._digest(raw), signature) or b"")
         if source is None:
             raise BadFrame("unsigned")

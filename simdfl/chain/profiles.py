@@ -9,7 +9,7 @@ default. An Ethereum block is finalised after 64 to 95 slots; set 95 to act on f
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from math import inf
 
@@ -122,21 +122,26 @@ PROFILES: dict[str, ChainProfile] = {
         ChainProfile(
             *("optimism", 2.0, 60_000_000, GWEI // 100, GWEI // 1000),
             source=Rollup(2.0),
-            elasticity=6,
             denominator=250,
         ),
         ChainProfile(
-            *("base", 2.0, 60_000_000, GWEI // 100, GWEI // 1000),
-            source=Rollup(2.0),
-            elasticity=6,
-            denominator=125,
+            *("base", 0.2, 60_000_000, GWEI // 100, GWEI // 1000),
+            source=Rollup(0.2),
+            elasticity=5,
+            denominator=1000,
             min_base_fee_wei=5_000_000,
         ),
         ChainProfile(
-            *("arbitrum", 0.25, 32_000_000, GWEI // 100, GWEI // 1000),
+            *("arbitrum", 0.25, 32_000_000, GWEI // 50, GWEI // 1000),
             source=Rollup(0.25),
-            min_base_fee_wei=GWEI // 100,
+            min_base_fee_wei=GWEI // 50,
         ),
         ChainProfile("classroom_devnet", 1.0, 30_000_000, GWEI),
     )
 }
+FORMER_PROFILES = PROFILES | {
+    "optimism": replace(PROFILES["optimism"], elasticity=6),
+    "base": replace(PROFILES["base"], block_time_s=2.0, source=Rollup(2.0), elasticity=6, denominator=125),
+    "arbitrum": replace(PROFILES["arbitrum"], base_fee_wei=GWEI // 100, min_base_fee_wei=GWEI // 100),
+}
+"""The rollups before May 2025 (OP Mainnet), March 2026 (Base) and January 2026 (Arbitrum)."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
@@ -18,6 +19,8 @@ NETWORK_KEYS = frozenset(
     {"fidelity", "latency", "shares", "bandwidth", "jitter_tail", "loss", "schedule", "gossip"}
 )
 """Likewise, of the section ``network``."""
+ROLLUP = re.compile(r"'(optimism|base|arbitrum)'[,}]")
+"""The name of a rollup, as a value in the text of a list or mapping."""
 ONCE_IGNORED = {
     "protocol.checks": 0,
     "protocol.replay_steps": 0,
@@ -40,8 +43,8 @@ def upgrade(settings: Settings) -> list[Notice]:
     differences : list of Notice
         A sentence for each setting that is not simulated as it was written.
     """
-    _add_spare_steps(settings)
-    _add_ideal_hosts(settings)
+    _add_protocol_keys(settings)
+    _add_hosts_and_edition(settings)
     differences = _from_old_keys(settings)
     _free_former_defaults(settings)
     return differences
@@ -67,19 +70,27 @@ def _from_old_keys(settings: Settings) -> list[Notice]:
     return differences
 
 
-def _add_spare_steps(settings: Settings) -> None:
-    """Let a file that was written out with every other key of ``protocol`` repeat no steps, as its run did."""
+def _add_protocol_keys(settings: Settings) -> None:
+    """Let a file that was written out with every other key of ``protocol`` neither repeat steps nor overlap."""
     protocol = settings.get("protocol")
     others = frozen()["job"]["protocol"].keys() - {"spare_steps"}
     if settings.keys() >= SECTIONS and isinstance(protocol, dict) and protocol.keys() >= others:
         protocol.setdefault("spare_steps", 0)
+        protocol.setdefault("overlap", False)
 
 
-def _add_ideal_hosts(settings: Settings) -> None:
-    """Let the hosts of a file that was written out without ``network.host`` take no time, as in its run."""
-    network = settings.get("network")
-    if settings.keys() >= SECTIONS and isinstance(network, dict) and network.keys() >= NETWORK_KEYS:
-        network.setdefault("host", {"name": "ideal"})
+def _add_hosts_and_edition(settings: Settings) -> None:
+    """Let a file that was written out without ``network.host`` keep its ideal hosts and its former rollups."""
+    network, chain = settings.get("network"), settings.get("chain")
+    is_written_out = settings.keys() >= SECTIONS and isinstance(network, dict) and network.keys() >= NETWORK_KEYS
+    if not is_written_out or "host" in settings["network"]:
+        return
+    settings["network"]["host"] = {"name": "ideal", "rate_mbps": None, "exchange_ms": None}
+    if isinstance(server := settings["network"].get("server"), dict):
+        server.setdefault("host", None)
+    if isinstance(chain, dict):
+        has_rollup = ROLLUP.search(str([chain.get("profile"), settings.get("baselines")]))
+        chain.setdefault("edition", "former" if has_rollup else "current")
 
 
 def _free_former_defaults(settings: Settings) -> None:

@@ -306,6 +306,7 @@ TRIALS = {
     ],
     "beacon.group": Trial("ideal", {"beacon.group": "bls12_381"}),
     "beacon.epoch_outputs": Trial(2),
+    "chain.edition": [Trial("former"), Trial("former", {"chain.profile": "base"})],
     "chain.gas_limit": Trial(50_000_000),
     "chain.tx_gas_cap": Trial(2**25),
     "chain.max_code_bytes": [Trial(30_000), Trial(30_000, CREATING, PROTOCOLS[:1])],

@@ -236,6 +236,8 @@ class Demand(Section):
     )
 
 
+ROLLUPS = ("optimism", "base", "arbitrum")
+_UNLESS_ROLLUP = NoEffect("unless chain.profile is a shipped rollup", lambda s: s.chain.profile not in ROLLUPS)
 _IN_VERIFIED = NoEffect("on the contracts of verified", lambda s: protocol_traits(s).has_stakes)
 
 
@@ -244,6 +246,10 @@ class Chain(Section):
 
     profile: Annotated[Registered, LIVE] = Field(
         default="app_chain", description="Chain profile: a registered name, or your own as module:Name."
+    )
+    edition: Annotated[Literal["current", "former"], UNDECLARED, _UNLESS_ROLLUP] = Field(
+        default="current",
+        description="Whether a rollup has its current block time and fee rule, or the former ones.",
     )
     block_time_s: Annotated[BlockTime | None, LIVE] = Field(
         default=None, description="Mean time between blocks, s."

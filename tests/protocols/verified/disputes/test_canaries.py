@@ -88,7 +88,8 @@ ROUNDS = ("learning.local_steps={count: 5, optimiser: {name: adamw, learning_rat
 @pytest.mark.parametrize("settings", [(), ROUNDS, (DEVICES_DIFFER,), ("learning.compression.name=float16",)])
 def test_a_canary_cannot_be_told_from_honest_updates_without_recomputation(settings: tuple[str, ...]) -> None:
     """A lazy validator that compares only simple statistics of the updates must be slashed."""
-    always = ("protocol.canary_permille=1000", "protocol.steps=10", "protocol.validators=2")
+    # In 30 steps, the draws miss the lazy one with a probability of 0.8³⁰, which is 0.1 %.
+    always = ("protocol.canary_permille=1000", "protocol.steps=30", "protocol.validators=2")
     _, result = run_small(playing(Glancer), *always, *settings)
     assert reasons(result) == {"did not look"}
 

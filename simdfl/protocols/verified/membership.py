@@ -339,11 +339,24 @@ class Membership:
     # ---- leaving
 
     def follow_plan(self, record: StepRecord) -> Life:
-        """Leave in this step, if the membership plan says so."""
-        if self._plan.leave_step is not None and record.step >= self._plan.leave_step:  # it may have missed steps
+        """Leave once the membership plan says so, and the beacon can do without this peer."""
+        is_due = self._plan.leave_step is not None and record.step >= self._plan.leave_step  # it may miss steps
+        if is_due and not self._is_needed_as_dealer(record.step):
             self._plan = MembershipPlan()
             self._peer.chain.submit("registry", "leave")
         yield from ()
+
+    def _is_needed_as_dealer(self, step: int) -> bool:
+        """Return whether an outage has left this epoch so few dealers that the job could end without this one.
+
+        The attackers among 2b other dealers could leave too, and b dealers cannot open an output. Over b peers
+        must lack a dealing, so that attackers alone cannot keep anybody in the job.
+        """
+        history, terms = self._peer.history, self._peer.job.terms
+        active, outputs = set(history.at_work[step]), terms.outputs_of((step + 1) // terms.epoch_outputs)
+        dealers = active & {dealer for output in outputs for dealer in history.dealers.get(output, ())}
+        are_few = len(dealers) <= 2 * terms.byzantine + 1 and len(active - dealers) > terms.byzantine
+        return are_few and self._peer.index in dealers
 
     def _last_step(self) -> int:
         """Return the step in which a peer that has left may stop.

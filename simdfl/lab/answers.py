@@ -6,8 +6,9 @@ import csv
 import io
 import re
 import unicodedata
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from pydantic import ValidationError
 
@@ -19,6 +20,8 @@ _LESSON, _SEED = (rf"{word}\s*[:=#]?\s*(\d{{1,40}})(?!\d)" for word in ("(?:less
 _REST = r"\s*(?::|[-–—,;]|\s)\s*([^\s:].*)"
 HANDED_IN = re.compile(rf"{_LESSON}[\s,;/-]*{_SEED}{_REST}", re.IGNORECASE | re.DOTALL)
 SEED_FIRST = re.compile(rf"{_SEED}[\s,;/-]*{_LESSON}{_REST}", re.IGNORECASE | re.DOTALL)
+BEGINNING = re.compile(rf"{_LESSON}[\s,;/\0-]*{_SEED}|{_SEED}[\s,;/\0-]*{_LESSON}", re.IGNORECASE)
+"""Of an answer, also across cells that are joined by NUL."""
 ATTEMPT = re.compile(f"{_LESSON}.*seed|{_SEED}|(?=lesson){_LESSON}\\s*:", re.IGNORECASE | re.DOTALL)
 """A line like this is meant as an answer, even above the header."""
 HEADING = re.compile(r"answer|response|solution", re.IGNORECASE)
@@ -77,10 +80,42 @@ def read_answers(text: str) -> Iterator[Answer | Unclear]:
     # A title may speak of answers too, but has fewer cells.
     head = max(heads, key=lambda at: (sum(map(bool, rows[at][1])), at), default=-1)
     header = rows[head][1] if heads else []
+    aligned = [cells for _, cells in rows[head + 1 :] if len(cells) == len(header)]
+    answering = {at for cells in aligned for at, cell in enumerate(cells) if _search(cell)}
     for line, cells in rows[head + 1 :]:
         is_comment = cells[0].startswith("#") and not ATTEMPT.search(", ".join(cells))
         if cells != header and not is_comment:
-            yield _read_line(line, cells, header)
+            yield from (_read_line(line, *row) for row in _one_answer_each(cells, header, answering))
+
+
+def _one_answer_each(
+    cells: list[str], header: list[str], answering: Collection[int]
+) -> Iterator[tuple[list[str], list[str]]]:
+    """Yield a row and its header for each answer of a row; `answering` are the columns with answers in any row.
+
+    >>> [row for row, _ in _one_answer_each(["Ada", "unit 1 seed 7: 3", "4 unit 2 seed 7: 5"], [], [])]
+    [['Ada', 'unit 1 seed 7: 3', '4'], ['Ada', 'unit 2 seed 7: 5']]
+    """
+    lead, *answers = _split_before_answers("\0".join(cells))
+    given = [at for at, cell in enumerate(cells) if cell and (at in answering or ATTEMPT.search(cell))]
+    is_aligned = len(cells) == len(header) and len(answers) == sum(len(BEGINNING.findall(cell)) for cell in cells)
+    if is_aligned and given and (len(answers) > 1 or len(given) > 1):
+        others = [cell for at, cell in enumerate(cells) if at not in given]
+        for at in given:
+            before, *pieces = _split_before_answers(cells[at])
+            for piece in [before, *pieces] if before.strip() else pieces:
+                yield [*others, piece.strip(" ,;")], [*[""] * len(others), "answer"]
+    elif len(answers) > 1:
+        for answer in answers:
+            yield [cell for part in f"{lead}\0{answer}".split("\0") if (cell := part.strip(" ,;"))], []
+    else:
+        yield cells, header
+
+
+def _split_before_answers(text: str) -> list[str]:
+    """Return what stands before the first answer of a text, and each answer up to the next."""
+    cuts = [0, *(found.start() for found in BEGINNING.finditer(text)), len(text)]
+    return [text[begin:end] for begin, end in pairwise(cuts)]
 
 
 def _rows(text: str, delimiter: str) -> Iterator[tuple[int, list[str]]]:

@@ -1,4 +1,7 @@
-"""What a student's answer in free text says: its numbers, their roles, and the words that matter."""
+"""What a student's answer in free text says: its numbers, their roles, and the words that matter.
+
+An answer is read for certain only if all its words are known. Any other word could deny or weaken it.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,39 @@ AT_THE_END = re.compile(r"after (?:the )?last step|closing step|(?<!in )the end"
 """Names of the check that follows the last step."""
 KEPT = r"\b(?:not?|without|unless|otherwise|else)\b|n['’]t|keep|kept|withh|left out|leave|closed|silen|hid[de]"
 """Words for the case in which a secret is not opened."""
+OF_CASES = """
+    if you it open opens opened opening reveal revealed with me my your secret do don't otherwise else unless
+    not no without keep keeps kept withhold withheld left closed silent hide hidden but
+"""
+"""The words with which :func:`_case` tells the two cases apart."""
+NOBODY = re.compile(r"\b(?:no[ -]?(?:one|body)|none|neither|no (?:peer|liar)s?)\b(?: of (?:them|the \w+))?")
+HARMLESS = """
+    a about an and answer approximately are around as at be been beginning by checked convicted first from get
+    gets go goes has i in is it its liar liars lie lied lies must number of on out peer peers roughly round
+    rounds s since so st nd rd th step steps that the then they think to was were will would nobody x ×
+"""
+"""Words that change no answer's meaning, or that :func:`read_answer` reads in every exercise."""
+TOKEN = re.compile(r"[^\W\d_]+(?:['’]t)?|[-–−](?=\d)|!=|[^\w\s,;:.#=&+()!'’\"“”→–—%-]")
+"""A word, a minus or the dash of a range, or a sign that is no punctuation."""
+DENIED = re.compile(r"(?<!if )\bnot (?:peers? )?\d")
+
+
+def _plain(answer: str, steps: int) -> str:
+    """Return an answer with one spelling for each thing that has several."""
+    text = NOBODY.sub("nobody", AT_THE_END.sub(f"step {steps}", answer.lower()))
+    return re.sub(r"\b(back|for)ward\b", r"\1wards", text).replace("back to", "to")
+
+
+def doubtful(answer: str, known: str) -> list[str]:
+    """Return the words and signs of an answer that are neither harmless nor in the offered answers, `known`.
+
+    >>> doubtful("Not peers 1 or 4?", ""), doubtful("I think no one", ""), doubtful("3 ETH", "2.5 ETH")
+    (['not', 'or', '?'], [], [])
+    """
+    text, known = _plain(answer, 0), known.lower()
+    harmless = {*HARMLESS.split(), *TOKEN.findall(known), *(OF_CASES.split() if _case(known) else ())}
+    unknown = [token for token in TOKEN.findall(text) if token not in harmless]
+    return list(dict.fromkeys([*(["not"] if DENIED.search(text) else []), *unknown]))
 
 
 def read_answer(answer: str, steps: int, together: int, has_decimals: bool) -> tuple[list[list[float]], set[str]]:
@@ -24,7 +60,7 @@ def read_answer(answer: str, steps: int, together: int, has_decimals: bool) -> t
     >>> read_answer("At the end, peer 5", steps=12, together=2, has_decimals=False)
     ([[5.0, 12.0]], set())
     """
-    text = AT_THE_END.sub(f"step {steps}", answer.lower())
+    text = _plain(answer, steps)
     if has_decimals:  # many write 9,56 for 9.56
         text = re.sub(r"(\d),(\d)", r"\1.\2", text)
     numbers = [float(number) for number in re.findall(r"\d+(?:\.\d+)?", text)]

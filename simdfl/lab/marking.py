@@ -1,7 +1,7 @@
 """Marks for what students hand in, one line each: ``lesson 3, seed 17: peer 5, step 11``.
 
 The course's notebooks print such lines with ``unit``. The right answers are computed again.
-A line may have more columns, such as a name and a time.
+A line may have more columns, such as a name, a time and further answers.
 """
 
 from __future__ import annotations
@@ -15,11 +15,13 @@ from typing import TYPE_CHECKING, Any
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
 from simdfl.lab.answers import HANDED_IN, Answer, Unclear, read_answers
+from simdfl.lab.free_text import doubtful
 from simdfl.lab.hosted_course import hosted_course
 from simdfl.lab.lessons import LESSONS
 from simdfl.results.storage.spreadsheets import as_cell
 from simdfl.support.decoding import decode
 from simdfl.support.folders import write_whole
+from simdfl.support.formatting import listed
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -30,8 +32,8 @@ COLUMNS = ("line", "who", "lesson", "seed", "answer", "right answer", "mark", "r
 MOST_BYTES = 10_000_000
 
 
-def solve(key: str) -> dict[str, str]:
-    """Return the right answer of an exercise, and why it is right."""
+def solve(key: str) -> dict[str, Any]:
+    """Return the right answer of an exercise, why it is right, and the wrong ones that its page offers."""
     from simdfl.simulation import build
 
     lesson, seed = map(int, key.split()[-2:])
@@ -39,7 +41,7 @@ def solve(key: str) -> dict[str, str]:
         return {"right": hosted_course().right_answer(lesson, seed), "why": "The solutions print other figures."}
     exercise = LESSONS[lesson].exercise
     solution = exercise.solve(build(exercise.settings(seed).scenario()).run())
-    return {"right": solution.right, "why": solution.why}
+    return {"right": solution.right, "why": solution.why, "wrong": solution.wrong}
 
 
 def mark_answers(file: Path, console: Console | None = None) -> tuple[Path, list[str]]:
@@ -93,12 +95,16 @@ def _judge(answer: Answer) -> Callable[[str, str], bool]:
 
 
 def _doubted(answer: Answer, solutions: dict[str, Any]) -> Answer | Unclear:
-    """Return an answer as unclear if it is wrong as it was read, but right with other cells of its line."""
+    """Return an answer as unclear if it has unknown words, or is right only with other cells of its line."""
     is_right, right = _judge(answer), solutions[answer.key]["right"]
-    if is_right(answer.text, right) or not any(is_right(t, right) for t in answer.otherwise):
+    if not is_right(answer.text, right) and any(is_right(text, right) for text in answer.otherwise):
+        why = "it is unclear where the answer ends and the next column begins; quote it"
+    elif unknown := doubtful(answer.text, " ".join([right, *solutions[answer.key].get("wrong", ())])):
+        why = f"{listed(map(repr, unknown), most=3)} may change the meaning; mark it yourself against: {right}"
+    else:
         return answer
     text = f"{answer.who}, {answer.kind} {answer.lesson}, seed {answer.seed}: {answer.text}".lstrip(", ")
-    return Unclear(answer.line, text, "it is unclear where the answer ends and the next column begins; quote it")
+    return Unclear(answer.line, text, why)
 
 
 def _mark(answer: Answer, solutions: dict[str, Any]) -> tuple[Any, ...]:

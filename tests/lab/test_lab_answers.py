@@ -14,12 +14,22 @@ from simdfl.lab.answers import read_answers
 from simdfl.lab.lessons import LESSONS
 
 RIGHT = "lesson 1, seed 7: peers 3 and 4"
+SOLUTIONS = {
+    "1 7": "peers 3 and 4",
+    "2 7": "12 times as long, backwards",
+    "3 7": "nobody",
+    "4 7": "peer 3 if you open it, peer 6 if not",
+    "7 7": "peer 3, step 16",
+}
+SECOND, WRONG = "lesson 7, seed 7: peer 3, step 16", "lesson 7, seed 7: peer 3, step 17"
 
 
 @pytest.fixture
 def marks(tmp_path, monkeypatch):
-    solution = {"right": "peers 3 and 4", "why": "Because."}
-    monkeypatch.setattr(marking, "run_jobs", lambda work, jobs, **_: dict.fromkeys(jobs, solution))
+    def run_jobs(work, jobs, **_):
+        return {key: {"right": SOLUTIONS[key], "why": "Because."} for key in jobs}
+
+    monkeypatch.setattr(marking, "run_jobs", run_jobs)
 
     def mark(text, encoding="utf-8"):
         (tmp_path / "a.csv").write_bytes(text.encode(encoding))
@@ -48,6 +58,53 @@ def test_other_columns_are_no_part_of_an_answer(marks, text, mark):
     [row] = marks(text)
     assert row["mark"] == mark
     assert "Ada" in row["who"]
+
+
+@pytest.mark.parametrize(
+    "text, expected",
+    [
+        (f'name,answer 1,answer 2\nAda,"{RIGHT}","{WRONG}"\n', ["1", "0"]),
+        (f'name,first,group,second\nAda,"{RIGHT}",2,"{SECOND}"\n', ["1", "1"]),
+        (f"name;a;b\nAda;{RIGHT};{SECOND}\nAda;;{WRONG}\n", ["1", "1", "0"]),
+        (f'name,answer\nAda,"{RIGHT}\n{SECOND}"\n', ["1", "1"]),
+        (f'name,answer\r\nAda,"{WRONG}\r\n\r\n{RIGHT}"\r\n', ["0", "1"]),
+        (f"name,a,b\nAda,{RIGHT},{SECOND}\n", ["1", "1"]),
+        (f"Ada,{RIGHT}; {WRONG}\n", ["1", "0"]),
+        (f"Ada\t{RIGHT}\t{SECOND}\n", ["1", "1"]),
+        (f"name;a;b\nAda;{RIGHT};peer 3, step 16\nAda;;{SECOND}\n", ["1", "", "1"]),
+        (f'name,answer\nAda,"{RIGHT}\nlesson 7: peer 3, step 16"\n', [""]),
+    ],
+)
+def test_every_answer_of_a_row_is_marked_or_left_to_the_lecturer(marks, text, expected):
+    rows = marks(text)
+    assert [row["mark"] for row in rows] == expected
+    assert all(row["who"].startswith("Ada") for row in rows)
+    assert not any("lesson" in row["who"] for row in rows if row["mark"])
+
+
+@pytest.mark.parametrize(
+    "lesson, answer, mark",
+    [
+        *((3, words, "1") for words in ("no one", "No-one.", "none of them", "nobody is convicted")),
+        (3, "peer 5, step 2", "0"),
+        (1, "no one", "0"),
+        (1, "I think it is peer 4 and peer 3!", "1"),
+        (2, "12x backward", "1"),
+        (4, "3 if I open it, otherwise 6", "1"),
+        (7, "back to step 16, peer 3 lied", "1"),
+        *((1, words, "") for words in ("not peers 3 and 4", "3 or 4", "all but 3 and 4", "3 and 4?", "3-4")),
+        *((1, words, "") for words in ("peers 3 and 4 don't lie", "three and four", "everybody except 3, 4")),
+        (2, "-12 times", ""),
+        (2, "12 times, not backwards", ""),
+        (3, "not nobody", ""),
+        (4, "not peer 3 if you open it, peer 6 if not", ""),
+        (7, "peer 3, before step 16", ""),
+    ],
+)
+def test_only_what_is_read_for_certain_gets_a_mark(marks, lesson, answer, mark):
+    [row] = marks(f'name,answer\nAda,"lesson {lesson}, seed 7: {answer}"\n')
+    assert row["mark"] == mark
+    assert mark or SOLUTIONS[f"{lesson} 7"] in row["remark"]
 
 
 @pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-8-sig"])
@@ -89,4 +146,4 @@ def test_the_order_of_words_does_not_matter(lesson, right, same, others):
 def test_any_text_gives_lines_or_is_no_table(pieces):
     with suppress(csv.Error):
         lines = [line.line for line in read_answers("".join(pieces))]
-        assert lines == sorted(set(lines))
+        assert lines == sorted(lines)

@@ -61,6 +61,15 @@ def test_a_class_is_marked(tmp_path, runs, capsys) -> None:
     assert capsys.readouterr().err == ""
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("lesson", range(1, 8))
+def test_each_answer_that_the_page_offers_gets_a_mark(tmp_path, lesson) -> None:
+    solution = marking.solve(f"{lesson} 3")
+    choices = [solution["right"], *solution["wrong"]]
+    rows = mark(tmp_path, "".join(f'Ada,"lesson {lesson}, seed 3: {choice}"\n' for choice in choices))
+    assert [row["mark"] for row in rows] == ["1", *["0"] * len(solution["wrong"])]
+
+
 def test_semicolons_separate_columns_too(tmp_path) -> None:
     [row] = mark(tmp_path, "17.12.2026 10:03;Ada;lesson 1, seed 17: peers 3 and 5;thank you\n")
     assert (row["answer"], row["mark"]) == ("peers 3 and 5", "1")

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 
 from simdfl.results.metrics.overhead import moves_bytes, step_costs, why_times_mislead
 from simdfl.results.metrics.run_overhead import rounded_fees, twin_step_s
 from simdfl.results.storage.tables import RunTables, short_name
 from simdfl.results.text.acts import idle_sentence
-from simdfl.results.text.attack_cost import attack_free_run
+from simdfl.results.text.attack_cost import attack_free_run, savings_sentence
 from simdfl.results.text.cleanness import clean_sentence, is_attacked, is_ruined, reservation
 from simdfl.results.text.headline import (
     absent_sentence,
@@ -21,10 +22,12 @@ from simdfl.results.text.model_sheets import score
 from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.run_sentences import dropped_sentence, rollback_sentence
-from simdfl.support.formatting import format_duration
-from simdfl.units import ETHER, format_bytes
+from simdfl.support.formatting import format_duration, listed
+from simdfl.units import ETHER, format_bytes, format_wei
 
 CLEAN, HARMED = "clean", "harmed"
+MOST_NAMED = 20
+"""Slashed peers in a sentence; the table of removals has all."""
 OWN_KNOWLEDGE = "Which gradients are invalid is the simulator's knowledge, which no peer has."
 FULL_AUDIT = "A stranger can recompute every gradient from the run's folder."
 PARTIAL_AUDIT = (
@@ -151,7 +154,9 @@ def _cost(tables: RunTables) -> Answer:
     if len(parts) > 1:
         parts[-1] = f"and {parts[-1]}"
     sentence = _joined(skipped_sentence(tables), f"{', '.join(parts)}.")
-    return Answer("cost", "What did it cost?", sentence, opening_costs(tables).note)
+    return Answer(
+        "cost", "What did it cost?", sentence, _joined(savings_sentence(tables), opening_costs(tables).note)
+    )
 
 
 def _losses(tables: RunTables) -> Answer:
@@ -165,8 +170,28 @@ def _losses(tables: RunTables) -> Answer:
     else:
         protocol = short_name(tables.about(tables.main)["protocol"])
         sentence, remark = f"They lost nothing: {protocol} takes no stakes and removes nobody.", ""
-    remark = _joined(remark, dropped_sentence(tables), absent_sentence(tables), left_out_sentence(tables))
+    remark = _joined(remark, _slashed(tables), dropped_sentence(tables))
+    remark = _joined(remark, absent_sentence(tables), left_out_sentence(tables))
     return Answer("losses", "What did the attackers lose?", sentence, remark)
+
+
+def _slashed(tables: RunTables) -> str:
+    """Return which peers have lost stake, of either side, and how much."""
+    lost_wei = Counter[int]()
+    for row in tables.rows(tables.main, "removals"):
+        lost_wei[row["peer"]] += int(row["slashed_wei"] or 0)
+    byzantine = {row["peer"] for row in tables.rows(tables.main, "peers") if row["byzantine"]}
+    groups = defaultdict[tuple[bool, int], list[int]](list)
+    for peer, amount_wei in sorted((+lost_wei).items()):
+        groups[peer not in byzantine, amount_wei].append(peer)
+    said = []
+    for (is_honest, amount_wei), peers in sorted(groups.items()):
+        who, names = "Honest peer" if is_honest else "Peer", listed(peers, most=MOST_NAMED)
+        slashed = f"slashed by {format_wei(amount_wei)}"
+        said.append(
+            f"{who} {names} was {slashed}." if len(peers) == 1 else f"{who}s {names} were each {slashed}."
+        )
+    return " ".join(said)
 
 
 def _money(tables: RunTables) -> str:

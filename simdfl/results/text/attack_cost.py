@@ -8,7 +8,11 @@ from simdfl.results.metrics.overhead import Reached, Target, reached, why_times_
 from simdfl.results.metrics.run_overhead import target_text, twin_step_s
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import is_attack_absent
-from simdfl.support.formatting import format_duration, number
+from simdfl.support.formatting import format_duration, listed, number
+
+COSTS = {"step_s": "time", "honest_bytes": "traffic", "fees_wei": "money"}
+VISIBLE = 0.01
+"""A smaller share of a cost vanishes in the rounding of a table."""
 
 
 def attack_free_run(tables: RunTables) -> str | None:
@@ -28,6 +32,26 @@ def _job(tables: RunTables, run: str) -> dict[str, Any]:
     """Return a run's settings without those that are in effect only with attackers."""
     of_attack = ("adversaries", "learning.partition.among")
     return {key: value for key, value in tables.settings(run).items() if not key.startswith(of_attack)}
+
+
+def savings_sentence(tables: RunTables) -> str:
+    """Return why an attacked run costs less than its :func:`attack_free_run`, if removals have made it so."""
+    calm, attacked = attack_free_run(tables), tables.figures(tables.main)
+    if calm is None or not attacked["byzantine_removed"] or tables.about(tables.main)["outcome"] != "completed":
+        return ""
+    lower = [
+        words
+        for figure, words in COSTS.items()
+        if float(attacked.get(figure) or 0) < (1 - VISIBLE) * float(tables.figures(calm).get(figure) or 0)
+    ]
+    if not lower:
+        return ""
+    count = attacked["byzantine_removed"]
+    removed = "the removed peer" if count == 1 else f"the {count} removed peers"
+    return (
+        f"The attacked run needs less {listed(lower)} than the same job without attackers ({calm}), because it "
+        f"goes on without {removed}. So it exchanges and checks fewer gradients in a step, and learns from fewer."
+    )
 
 
 def has_fair_twin(tables: RunTables) -> bool:

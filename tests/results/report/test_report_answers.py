@@ -228,3 +228,23 @@ def test_the_close_up_is_where_the_harm_begins_even_if_it_stays():
 def test_no_audit_is_offered_for_the_first_format_whose_audit_was_withdrawn():
     tables = read_folder(Path(__file__).parents[2] / "releases" / "42a25db" / "attacked")
     assert not answer(tables, "clean").command
+
+
+def test_slashed_peers_are_named_with_what_they_have_lost():
+    tables = defended()
+    [attacker] = [row["peer"] for row in tables.rows("main", "peers") if row["byzantine"]]
+    assert f"Peer {attacker} was slashed by 32 ETH." in answer(tables, "losses").remark
+    honest = with_column(tables, "removals", "peer", [(attacker + 1) % 5])
+    assert f"Honest peer {(attacker + 1) % 5} was slashed by 32 ETH." in answer(honest, "losses").remark
+
+
+def test_removals_explain_why_an_attacked_run_is_cheaper_and_nothing_else_does():
+    tables = small_tables()
+    calm = tables.figures("verified_honest")
+    cheaper = {"honest_bytes": 0.7 * calm["honest_bytes"], "fees_wei": str(int(calm["fees_wei"]) // 2)}
+    remark = answer(changed(tables, byzantine_removed=3, step_s=calm["step_s"], **cheaper), "cost").remark
+    assert "less traffic and money than the same job without attackers (verified_honest)" in remark
+    assert "without the 3 removed peers" in remark
+    assert "needs less" not in answer(changed(tables, byzantine_removed=0, **cheaper), "cost").remark
+    equal = {figure: calm[figure] for figure in ("step_s", *cheaper)}
+    assert "needs less" not in answer(changed(tables, byzantine_removed=3, **equal), "cost").remark

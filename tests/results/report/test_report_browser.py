@@ -8,6 +8,7 @@ import matplotlib.image
 import numpy as np
 import pytest
 
+import simdfl
 from simdfl.cli import main
 from simdfl.results.report.write import render_sweep
 from tests.results.browsing import browse, complaints, needs_chromium, visit
@@ -29,6 +30,24 @@ def test_no_console_error_and_no_request_beside_the_page(page: Path, tmp_path: P
     assert asked == ["/"]
     assert "CONSOLE" not in ended.stderr
     assert ended.stdout.count("<section") == page.read_text(encoding="utf-8").count("<section") > 20
+
+
+def test_the_page_accounts_for_the_slashing(tmp_path: Path) -> None:
+    """Two attackers lose 32 ETH each, of which a quarter is their reporters'."""
+    job = {
+        "protocol": {"steps": 24},
+        "peers": {"count": 7},
+        "beacon": {"group": "ideal"},
+        "learning": {"model": {"name": "logistic"}},
+        "adversaries": [{"name": "sign_flip", "peers": [2, 5]}],
+        "baselines": {"calm": {"adversaries": []}},
+    }
+    folder = simdfl.simulate(job).save(tmp_path / "run")
+    assert main(["report", str(folder)]) == 0
+    shown = " ".join(visit(folder / "report.html", tmp_path)[0].stdout.replace("&nbsp;", " ").split())
+    assert "Peers 2 and 5 were each slashed by 32 ETH." in shown
+    assert "Slashing took 64 ETH from the stakes of 2 peers: 48 ETH went into the reward pool" in shown
+    assert "(calm), because it goes on without the 2 removed peers" in shown
 
 
 def test_a_request_would_be_noticed(page: Path, tmp_path: Path) -> None:

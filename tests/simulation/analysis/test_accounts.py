@@ -100,6 +100,7 @@ def test_the_summary_says_where_lost_deposits_went(policy: str) -> None:
     tables = collect(loads(TEXT.replace("POLICY", policy), "books"), {"main": result}, 1.0)
     lost, shares = (format_wei(each * ETHER * banned) for each in (24, 8))
     assert f"{lost} went into the reward pool and {shares} to" in accounts_sentence(tables)
+    assert f"Slashing took {format_wei(32 * ETHER * banned)} from" in accounts_sentence(tables)
 
 
 # ---- the books by themselves

@@ -224,7 +224,9 @@ class Job:
             "initial": self[f"{key}.learning_rate"],
             "params": params,
         }
-        return state.step(aggregate, self[f"{key}.name"], self[f"{key}.params"] or {}, schedule)
+        rule = self[f"{key}.name"], self[f"{key}.params"] or {}, schedule
+        ahead = (state.step(state.ahead[1], *rule).x, aggregate) if state.ahead else ()
+        return state.step(aggregate, *rule)._replace(ahead=ahead)
 
     def digest(self, state: State) -> bytes:
         """Return the digest by which peers name a state."""
@@ -296,7 +298,8 @@ def derive(folder: Path) -> Derived:
             secrets[int.from_bytes(arguments[0])].add(int.from_bytes(arguments[1]))
 
     x, aggregates = job.initial_weights(), b""
-    state = State(x, np.zeros_like(x), np.zeros_like(x))
+    zeros, outputs = np.zeros_like(x), list[bytes]()
+    state = State(x, zeros, zeros, ahead=(x, zeros) if job["protocol.overlap"] else ())
     require(job.digest(state).hex() == manifest["genesis"], "the seed gives other initial weights")
     how = {"name": job["learning.compression.name"]} | (job["learning.compression.params"] or {})
     feedback = job["learning.compression.error_feedback"]
@@ -316,9 +319,11 @@ def derive(folder: Path) -> Derived:
         # A dealer that comes back may reveal a secret that has been recovered.
         points = recovered[step] and recovered[step] - {secret_point(group, secret) for secret in secrets[step]}
         output, rows = beacon_output(group, run, step, sum(secrets[step]), points), []
+        outputs.append(output)
+        start, seeding = (state.ahead[0], outputs[max(0, step - 1)]) if state.ahead else (state.x, output)
         for peer in range(len(deployment["members"])):
             place = pack("<Q", step), pack("<I", peer)
-            update = job.update(state.x, tagged("seed", output, *place))
+            update = job.update(start, tagged("seed", seeding, *place))
             candidates = [("valid", old, *compress(update, old, feedback, **how)) for old in residuals[peer]]
             if (step, peer) in exceptions:
                 invalid = exceptions[step, peer][: len(message)], published.get((step, peer), b"")[path_bytes:]

@@ -184,16 +184,17 @@ def learning_rate(t: int, name: str, initial: float, params: dict[str, Any]) -> 
 
 
 class State(NamedTuple):
-    """Weights, the optimiser's moments, and the number of its steps."""
+    """Weights, the optimiser's moments, and the number of its steps; with overlap, forecast and last aggregate."""
 
     x: np.ndarray
     m: np.ndarray
     v: np.ndarray
     t: int = 0
+    ahead: tuple[np.ndarray, ...] = ()
 
     def step(self, g: np.ndarray, name: str, params: dict[str, Any], schedule: dict[str, Any]) -> State:
         """Return the state after a step along g."""
-        (x, m, v, t), g = self._replace(x=op.flush(self.x)), op.flush(g)
+        (x, m, v, t, _), g = self._replace(x=op.flush(self.x)), op.flush(g)
         if name == "momentum":
             beta, g = params.get("beta", 0.9), op.add(g, op.mul(params.get("decay", 0.0), x))
             m = op.add(g, op.mul(beta, m))
@@ -209,5 +210,6 @@ class State(NamedTuple):
     def optimiser_bin(self, name: str) -> bytes:
         """Return the bytes of the optimiser's state."""
         count = pack("<cBQi", b"i", 4, 1, self.t)
-        m, v = (pack("<cBQ", b"f", 4, len(moment)) + vector(moment) for moment in (self.m, self.v))
-        return b"simdfl.opt.v1" + {"sgd": b"", "momentum": m, "adam": count + m + v}[name] + count
+        m, v, *ahead = (pack("<cBQ", b"f", 4, len(each)) + vector(each) for each in (self.m, self.v, *self.ahead))
+        moments = {"sgd": b"", "momentum": m, "adam": count + m + v}[name]
+        return b"".join([b"simdfl.opt.v1", *ahead, moments, count])

@@ -44,7 +44,7 @@ class OwnUpdates:
         self._peer, self._training = peer, training
         self._early: _Early | None = None
         self._due_step = -1
-        """The last step whose update this peer has needed."""
+        """The last step whose update this peer has needed, or given up."""
 
     def begin_next(self, turn: Turn, state: ModelState, builds_on: int | None = None) -> None:
         """Begin the update of the step after that of `turn` and `state`, if the job overlaps."""
@@ -63,6 +63,11 @@ class OwnUpdates:
             self._cancel()
         begun, self._early = self._early and self._early.done, None
         yield from self._peer.compute_gradient(self._training.engine, turn, begun)
+
+    def give_up(self, step: int) -> None:
+        """Free the device of an early update that a step has not needed."""
+        self._due_step = step
+        self._cancel()
 
     def _cancel(self) -> None:
         if self._early is not None:

@@ -32,6 +32,7 @@ class Computing:
     def begin_next(self, record: StepRecord) -> None:
         """In a job with overlap, let the gradient of the next step follow the queued checks."""
         if self._peer.job.training.overlaps:
+            self._updates.give_up(record.step)  # so a suspended peer works off its backlog of checks
             self._peer.also(self._after_checks(record))
 
     def _after_checks(self, record: StepRecord) -> Life:

@@ -92,7 +92,9 @@ class Reprieve:
     def _delay_grace(self, download_s: float) -> Life:
         """Ask for time in this step's COMMIT, and wait until the others have confirmed its weights."""
         peer, step = self._peer, self._peer.newest_step
-        needs_s = 2 * peer.job.terms.work_s + download_s  # the others' work comes first, and then its own
+        work_s = peer.job.terms.work_s
+        others_s = 0.0 if peer.job.training.overlaps else work_s  # with overlap, they work while links are busy
+        needs_s = others_s + download_s + work_s
         peer.chain.submit("ledger", "delay_grace", step, ceil(needs_s))
         agreed = peer.inbox.collect("chain:StateAgreed", step, 1)
         yield agreed | peer.inbox.collect("chain:Locked", step + 1, 1) | peer.recalled(step) | peer.over

@@ -145,7 +145,8 @@ OF_RUN = (
     Column(
         "step_s",
         "mean simulated time of a step in the steady state: from the end of the first step (the second if "
-        "validators fetch residuals, the start at an asynchronous server) to that of the last and its checks, s",
+        "validators fetch residuals, the start at an asynchronous server) to that of the last and its checks; in "
+        "a verified job with overlap, from the end of the second to that of the last, s",
         label="time of a step",
         unit="s",
     ),

@@ -148,8 +148,12 @@ def rate_of(settings: dict[str, Any], path: Path) -> Any:
 
 
 def write_out_rates(settings: dict[str, Any]) -> None:
-    """State the rate of each optimiser."""
-    for path in OPTIMISERS:
+    """State the rate of each optimiser, but for an outer one whose default depends on whether overlap can act.
+
+    That shows only in the validated scenario; see :func:`simdfl.scenario.rates.with_outer_rate`.
+    """
+    may_overlap = value_at(settings, ("protocol", "overlap")) and value_at(settings, ROUNDS) is not None
+    for path in [LOCAL] if may_overlap else OPTIMISERS:
         holder = value_at(settings, path[:-1])
         if isinstance(holder, dict) and isinstance(holder.setdefault("optimiser", {}), dict):
             holder["optimiser"]["learning_rate"] = rate_of(settings, path)

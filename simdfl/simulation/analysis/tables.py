@@ -281,6 +281,8 @@ def steady_step_s(world: World, steps: list[Row]) -> float:
     if world.traits.has_server and not world.traits.is_synchronous:
         return float(steps[-1]["finished_s"] / len(steps))  # the wait for the first buffer fills the next ones
     training = world.training
+    if training.overlaps and world.traits.is_checked and len(steps) > 2:
+        return step_time_s(steps[1:])  # only from the third step on does each wait for checks and a gradient
     fetches_residuals = world.traits.is_checked and training.packing.feedback and not training.is_replayed
     if fetches_residuals and len(steps) > 2:  # the second step validates an update that had no residual yet
         steps = steps[1:]

@@ -21,6 +21,7 @@ from simdfl.plugins.registry import is_own
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.contributions import Valuation
 from simdfl.scenario import Scenario
+from simdfl.scenario.applicability import overlaps
 from simdfl.scenario.contract_terms import assumed_byzantine, deadlines, make_terms, name_run, threshold_percent
 from simdfl.scenario.manifest_settings import FORMAT, declare, deviations, name_draws
 from simdfl.scenario.sections.learning import PartitionConfig
@@ -79,6 +80,7 @@ def _resolved(scenario: Scenario) -> dict[str, Any]:
     rounds = settings["learning"]["local_steps"]
     if rounds and rounds["moments"] == "auto" and not scenario.protocol.replay_steps:
         rounds["moments"] = "reset"
+    settings["protocol"]["overlap"] = overlaps(scenario)
     settings["contracts"] |= deadlines(scenario) | {"assumed_byzantine": bound_of_contracts(scenario)}
     settings["beacon"]["threshold_percent"] = threshold_percent(scenario, scenario.peers.count)
     return settings

@@ -184,7 +184,7 @@ def learning_rate(t: int, name: str, initial: float, params: dict[str, Any]) -> 
 
 
 class State(NamedTuple):
-    """Weights, the optimiser's moments, and the number of its steps; with overlap, forecast and last aggregate."""
+    """Weights, the optimiser's moments, and its number of steps; with overlap, forecast and last aggregate."""
 
     x: np.ndarray
     m: np.ndarray

@@ -145,11 +145,13 @@ def views_of(settings: Settings) -> Iterator[Settings]:
 
 
 def views_of_lesson(lesson: int) -> Iterator[Settings]:
-    """Yield the views of a lesson's run, and those of each other defence that it asks to try."""
+    """Yield the views of a lesson's run, of each other defence that it asks to try, and of its exercises."""
     about = LESSONS[lesson]
     yield from views_of(about.settings)
     for defence, view in product(about.tries.get("defence", ()), VIEWS):
         yield in_view(about.settings.model_copy(update={"defence": defence}), view)
+    for seed, view in product(SEEDS, VIEWS):
+        yield in_view(about.exercise.settings(seed), view)
 
 
 def with_a_new_liar(settings: Settings) -> Iterator[Settings]:

@@ -26,6 +26,17 @@ from simdfl.results.replay import write as replay
 FOLDER = Path(__file__).parent / "page"
 VIEW_SCRIPTS = ("inside.js", *(f"{name}.js" for name in VIEWS))
 """In this order they are one script, of which the lab uses ``insideOf``."""
+LAB_SCRIPTS = (
+    "answers.js",
+    "state.js",
+    "source.js",
+    "rules.js",
+    "futures.js",
+    "question.js",
+    "words.js",
+    "lab.js",
+)
+"""In this order they are one script. ``state.js`` says what the page knows, and ``lab.js`` draws it."""
 
 
 class Page:
@@ -49,8 +60,10 @@ class Page:
         self._link, self._start, self._lessons, self._runs = link, start, lessons, runs
         views = "\n\n".join(map(_read, VIEW_SCRIPTS))
         inside = f"const insideOf = (() => {{\n{views}\n\nreturn insideOf;\n}})();"
+        own = "\n\n".join(map(_read, LAB_SCRIPTS))
+        lab = f"(() => {{\nconst {{ {', '.join(replay.EXPORTS)} }} = simdfl;\n\n{own}\n}})();"
         self._style = "\n".join([replay.style(), _read("lab.css"), _read("inside.css")])
-        self._script = "\n".join([replay.script(), inside, _read("digits.js"), _read("lab.js")])
+        self._script = "\n".join([replay.script(), inside, _read("digits.js"), lab])
 
     @cached_property
     def text(self) -> str:

@@ -221,8 +221,8 @@ def tell_run(settings: Settings, tell: Any) -> bool:
     from simdfl.lab.backdoor import has_backdoor, stream_backdoor
     from simdfl.lab.digits import has_digits, read_digits
     from simdfl.lab.lessons import find_exercise
-    from simdfl.lab.partition import partitioned
     from simdfl.lab.views import compute_view
+    from simdfl.lab.what_if import plain_refusal, scenario_to_run
     from simdfl.results.replay.live import stream_run
 
     try:
@@ -230,7 +230,7 @@ def tell_run(settings: Settings, tell: Any) -> bool:
         if settings.view != "run":
             tell(line(view=compute_view(settings)))
             return True
-        scenario = partitioned(settings.scenario(), settings.partition)
+        scenario = scenario_to_run(settings)
         ends: list[str] = []
 
         def tell_or_keep(told: str) -> None:
@@ -251,7 +251,7 @@ def tell_run(settings: Settings, tell: Any) -> bool:
         if exercise is not None:
             tell(line(exercise=exercise.solve(result).told(settings.seed)))
     except UserError as error:
-        tell(line(sorry=str(error)))
+        tell(line(sorry=plain_refusal(error)))
     except MemoryError:
         tell(line(sorry="This run needed too much memory; try fewer peers or steps."))
         return False

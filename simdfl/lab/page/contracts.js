@@ -6,10 +6,10 @@ VIEWS.contracts = {
   events: ({ transactions }) => transactions.flatMap(({ unusual, findings, reverted }, at) => (unusual.length || findings.length || reverted ? [at] : [])),
   draw(root, { data, step, at, go, chosen, choose }) {
     const transaction = step.transactions[at], list = make("nav", { class: "card list", "aria-label": "Transactions" }, ...blocksOf(step, at, go));
-    const path = data.paths[transaction.path], key = `${step.number} ${at}`;
-    const ran = chosen.ran?.key === key ? path[chosen.ran.k] ?? path[0] : path.find(([, , raised]) => raised) ?? path[0];
+    const path = data.paths[transaction.path], [inStep, inStage, k] = chosen.ran ?? [];
+    const ran = inStep === step.number && inStage === at ? path[k] ?? path[0] : path.find(([, , raised]) => raised) ?? path[0];
     root.append(list, scrolling("card effects", "Effects of the transaction", ...effectsOf(data, step, at)),
-      card("code", ...(ran ? sourceOf(data, path, ran, (k) => choose({ ran: { key, k } })) : [aside("No code of a contract ran.")])));
+      card("code", ...(ran ? sourceOf(data, path, ran, (next) => choose({ ran: [step.number, at, next] })) : [aside("No code of a contract ran.")])));
     for (const [box, wanted] of [[list, "[aria-current]"], [root.querySelector(".source"), ".raised"]]) {
       const found = box?.querySelector(wanted);
       if (found) box.scrollTop = found.offsetTop - box.clientHeight / 2;

@@ -1,8 +1,7 @@
 // Handwritten digits with what a model reads in them: at the end of lesson 1, and step by step under a backdoor.
 
 const digitTables = (() => {
-const { make, draw } = simdfl;
-const percent = (share) => `${(100 * share).toFixed(0)} %`;
+const { make, draw, capital, percent } = simdfl;
 
 function picture(shades, digit, mark = []) {
   const head = make("th", { scope: "col" }), side = Math.sqrt(shades.length);
@@ -30,12 +29,13 @@ function showEnd(digits) {
     ...digits.rows.map(({ title, answers, accuracy }) => row(title, answers.map(answer), `${percent(accuracy)} of all test digits right`))));
 }
 
-function showBackdoor(backdoor, learned) {
-  // What the models read after the step `learned`; what the model read right after the lie stays in view.
+function showBackdoor(futures) {
+  // What each future's model reads after its step `learned`. With one, what it read right after the lie stays in view.
   const table = document.getElementById("backdoor");
-  table.hidden = !backdoor?.run.length;
+  table.hidden = !futures[0]?.run.length;
   if (table.hidden) return;
-  const { images, mark, target, strike, run, twin } = backdoor, now = Math.min(learned, run.length - 1);
+  const { images, mark, target, strike, run, twin } = futures[0];
+  const nowOf = (future) => Math.min(future.learned, future.run.length - 1), now = nowOf(futures[0]);
   const right = "read right", fooled = `read as ${target}`; // a phone has these beside each share, not above them
   const share = (value, meaning, isAlarming = false) =>
     make("td", { class: `share${isAlarming ? " wrong" : ""}`, "data-meaning": ` of all ${meaning}` }, percent(value));
@@ -45,7 +45,9 @@ function showBackdoor(backdoor, learned) {
   ] : [make("td", {}, "–")]);
   const heading = (text) => make("th", { scope: "col", class: "share" }, text);
   const group = (text) => make("th", { scope: "colgroup", colspan: images.length + 1 }, text);
-  const hasStruck = strike !== null && strike < now;
+  const hasStruck = futures.length === 1 && strike !== null && strike < now;
+  const titleOf = (future) => (nowOf(future) < 0 ? "The model has not learned yet"
+    : `${futures.length > 1 ? capital(future.name) : "Now"} (after step ${nowOf(future)}), the model reads`);
   table.replaceChildren(make("tbody", {},
     make("tr", { class: "groups" }, group("Plain digits"), group("With the liar's mark")),
     make("tr", {},
@@ -53,7 +55,7 @@ function showBackdoor(backdoor, learned) {
       ...images.map((shades, digit) => picture(shades, digit, mark)), heading(`test digits ${fooled}`)),
     readings("The twin (no liar) reads", twin[now]),
     ...(hasStruck ? [readings(`Right after the lie (step ${strike}), the model read`, run[strike])] : []),
-    readings(now < 0 ? "The model has not learned yet" : `Now (after step ${now}), the model reads`, run[now])));
+    ...futures.map((future) => readings(titleOf(future), future.run[nowOf(future)]))));
 }
 
 function withAndWithoutMark({ shades, digit, mark, target }) {

@@ -1,5 +1,7 @@
-// insideOf(root, bar, moved) shows one view of a run's inside in `root`, and steps through it by the buttons in `bar`
-// and by keys. A place in a view is a step, and a stage `at` in it; `moved` gets the step's name.
+// insideOf(root, bar, options) shows one view of a run's inside in `root`, and steps through it by the buttons in
+// `bar` and by keys. A place in a view is a step, and a stage `at` in it. It keeps no state of its own: it asks for
+// a place with `went({ step, at })` and for a choice with `chose(changes)`, and tells `moved(step, stage)` by names.
+// A choice is a list of integers, which may come from a link.
 //
 // A view has
 //   stages(step, data)            the names of a step's stages
@@ -8,34 +10,31 @@
 //   effect(key, data)             optional: the place at which a change of this setting shows, if not everywhere
 //   hasOwnStages                  optional: it offers its stages itself, and they differ from step to step
 
-const { make, draw, keepingFocus, stepName, COUNTS } = simdfl;
+const { make, draw, keepingFocus, isForElement, stepName, COUNTS } = simdfl;
 const VIEWS = {};
 
-function insideOf(root, bar, moved) {
+function insideOf(root, bar, { went, chose, moved }) {
   const does = Object.fromEntries([...bar.querySelectorAll("[data-goes]")].map((one) => [one.dataset.goes, one]));
-  let view = null, data = null, index = 0, at = 0, wanted = null;
-  const chosen = {}; // what was clicked in a view; it stays when the rules change
+  let view = null, data = null, index = 0, at = 0, chosen = {};
 
   const stagesOf = (k) => view.stages(data.steps[k], data);
   const within = (value, count) => Math.min(count - 1, Math.max(0, value));
 
   function go(k, stage) {
-    index = within(k, data.steps.length);
-    at = within(stage, stagesOf(index).length);
-    redraw();
+    const next = within(k, data.steps.length);
+    went({ step: data.steps[next].number, at: within(stage, stagesOf(next).length) });
   }
 
   function redraw() {
     const step = data.steps[index], body = make("div", { class: "body" });
     const stages = stagesOf(index).map((name, k) =>
       make("button", { type: "button", ...(k === at ? { "aria-current": "step" } : {}), onclick: () => go(index, k) }, name));
-    const choose = (changes) => { Object.assign(chosen, changes); redraw(); };
     const isEnded = data.outcome !== "completed", { scrollY: scrolled } = window;
     keepingFocus(root, () => {
       root.replaceChildren(
         ...(view.hasOwnStages ? [] : [make("nav", { class: "stages", "aria-label": "Stages" }, ...stages)]),
         ...(isEnded ? [make("p", { class: "ended" }, `This run was ${data.outcome}.`)] : []), body);
-      view.draw(body, { data, step, at, go: (stage) => go(index, stage), chosen, choose });
+      view.draw(body, { data, step, at, go: (stage) => go(index, stage), chosen, choose: chose });
     });
     scrollTo(0, scrolled); // for a moment the page was shorter
     const name = stepName({ run: { steps: data.planned } }, step.number);
@@ -64,7 +63,7 @@ function insideOf(root, bar, moved) {
   does.slider.addEventListener("input", () => data && toStep(Number(does.slider.value)));
   addEventListener("keydown", (event) => {
     const move = KEYS[event.key] ?? KEYS[event.key.toLowerCase()];
-    if (!data || !move || event.ctrlKey || event.metaKey || event.altKey || isTaken(event)) return;
+    if (!data || !move || isForElement(event) || isTaken(event)) return;
     moves[move]();
     event.preventDefault();
   });
@@ -72,31 +71,29 @@ function insideOf(root, bar, moved) {
 
   return {
     show(name, shown, place) {
-      [view, data] = [VIEWS[name], shown];
-      root.dataset.view = name;
-      if (data.steps.length) {
-        const found = data.steps.findIndex(({ number }) => number >= (place.step ?? 0));
-        go(found < 0 ? Infinity : found, place.at ?? 0);
-      } else {
-        root.replaceChildren(make("p", { class: "waiting" }, `This run has no step to show: it was ${data.outcome}.`));
-        data = null;
+      if (!shown.steps.length) {
+        root.replaceChildren(make("p", { class: "waiting" }, `This run has no step to show: it was ${shown.outcome}.`));
+        return;
       }
+      const isSame = shown === data, before = JSON.stringify([index, at, chosen]);
+      [view, data, chosen] = [VIEWS[name], shown, place.chosen];
+      const found = data.steps.findIndex(({ number }) => number >= (place.step ?? 0));
+      index = found < 0 ? data.steps.length - 1 : found;
+      at = within(place.at, stagesOf(index).length);
+      root.dataset.view = name;
+      if (!isSame || JSON.stringify([index, at, chosen]) !== before) redraw();
     },
     clear() {
-      data = wanted = null;
+      data = null;
       delete root.dataset.view;
       root.replaceChildren();
     },
-    turnTo(key) {
-      wanted = data && view.effect?.(key, data);
-    },
-    place: () => wanted ?? (data && { step: data.steps[index].number, at }),
+    effectOf: (key) => data && view.effect?.(key, data),
   };
 }
 
 function isTaken({ target, key }) {
   // Whether the focused element needs this key itself; a box does only if it can scroll that way.
-  if (target.closest("select, dialog")) return true;
   if (!key.startsWith("Arrow")) return false;
   const overflow = /Left|Right/.test(key) ? target.scrollWidth - target.clientWidth : target.scrollHeight - target.clientHeight;
   return target.matches("input") || (target.matches(".scrolls") && overflow > 1);

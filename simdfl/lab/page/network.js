@@ -27,7 +27,7 @@ VIEWS.network = {
   effect: (key, data) => ({ partition: { step: 2, at: 0 }, topology: data.has_chain ? { step: -1, at: 1 } : null })[key],
   draw(root, { data, step, at, chosen, choose }) {
     const topic = topicsOf(step)[at - 1], twin = data.twin.steps.find(({ number }) => number === step.number);
-    const own = copiesOf(step, topic), other = copiesOf(twin), n = data.byzantine.length, peer = chosen.peer < n ? chosen.peer : null;
+    const own = copiesOf(step, topic), other = copiesOf(twin), n = data.byzantine.length, peer = chosen.peer?.find((k) => k >= 0 && k < n) ?? null;
     const hasTwin = twin?.is_finished && (!topic || step.kinds[topic].traffic === "gradient");
     const early = hasTwin ? Math.min(0, startOf(other)) : 0; // some peers are ahead of the others
     const from = topic ? startOf(own) : Math.min(early, startOf(own)), twinFrom = topic ? early : from;
@@ -43,7 +43,7 @@ VIEWS.network = {
         upper, ...(hasTwin ? [make("h2", {}, "The twin ", make("small", {}, "all-reduce, no attackers")), lower] : [])),
       make("div", { class: "side" },
         card("words", costsOf(name, step, twin), ...networkWords(data, step, topic, own).map((text) => paragraph(text))),
-        card("overlay", aside(`${data.has_chain ? "The overlay carries dealings only" : "The overlay carries the models"}${data.byzantine.some((_, k) => isByzantine(data, k, step)) ? "; squares are Byzantine" : ""}.`), graph, segments("messages of peer", [[null, "all"], ...data.byzantine.map((_, k) => [k, `${k}`])], peer, (k) => choose({ peer: k })))));
+        card("overlay", aside(`${data.has_chain ? "The overlay carries dealings only" : "The overlay carries the models"}${data.byzantine.some((_, k) => isByzantine(data, k, step)) ? "; squares are Byzantine" : ""}.`), graph, segments("messages of peer", [[null, "all"], ...data.byzantine.map((_, k) => [k, `${k}`])], peer, (k) => choose({ peer: k === null ? null : [k] })))));
     const hasChain = data.has_chain;
     drawTimeline(upper, { step, copies: own, from, span, lanes: n + hasChain, n, peer, name });
     if (hasTwin) drawTimeline(lower, { step: twin, copies: other, from: twinFrom, span, lanes: n, n, peer, name: "The twin" });

@@ -8,17 +8,17 @@ VIEWS.shares = {
   events: ({ withheld }) => (withheld.length ? [SHARING.withheld] : []),
   draw(root, { data, step, at, chosen, choose }) {
     const offered = Object.keys(step.dealings).map(Number);
-    const threshold = offered.find((t) => t === (chosen.threshold ?? 3)) ?? offered.at(-1);
-    const dealt = step.dealings[threshold], key = `${step.output} ${at} ${threshold}`;
-    const tried = chosen.tried?.key === key ? chosen.tried : asDealt(dealt, at), { x } = tried;
-    const change = (changes) => choose({ tried: { ...tried, ...changes, key } }), dealing = withChanges(step.group, dealt, tried);
+    const threshold = offered.find((t) => t === (chosen.threshold?.[0] ?? 3)) ?? offered.at(-1);
+    const dealt = step.dealings[threshold], stage = [step.number, at, threshold];
+    const tried = readTried(chosen.tried ?? [], stage, dealt, step.group) ?? asDealt(dealt, at), { x } = tried;
+    const change = (changes) => choose({ tried: listTried(stage, { ...tried, ...changes }) }), dealing = withChanges(step.group, dealt, tried);
     const { modulus, order, g, h } = step.group, [title, ...words] = sharingWords(step, dealing, threshold, at);
     const sums = byHand(step, dealing, at, x).map((line) => make("li", {}, ...formula(line)));
     root.append(
       card("main",
         make("div", { class: "top" }, make("h2", {}, `Peer ${step.dealer} deals a secret`),
           aside(...formula(`g = ${g}, h = ${h}; powers mod ${modulus}, exponents mod ${order}`)),
-          segments("threshold t", offered.map((t) => [t, `${t}`]), threshold, (t) => choose({ threshold: t }))),
+          segments("threshold t", offered.map((t) => [t, `${t}`]), threshold, (t) => choose({ threshold: [t] }))),
         scrolling("sheet", "The numbers of the dealing", sharingTable(step, dealing, at, tried, change)),
         ...([SHARING.wrong, SHARING.withheld].includes(at) ? [shareEditor(order, tried, change, () => choose({ tried: null }))] : [])),
       make("div", { class: "side" },
@@ -33,6 +33,15 @@ function asDealt({ shares, wrong, helping, worked }, at) {
   const helpers = helping.map(({ x }) => x);
   if (at === SHARING.wrong) return { x: wrong.place, values: shares.map((share, x) => (x === wrong.place ? wrong.share : share)), helpers };
   return { x: at === SHARING.withheld ? helpers[0] : worked, values: shares, helpers };
+}
+
+const listTried = (stage, { x, values, helpers }) => [...stage, x, ...values, ...helpers];
+
+function readTried(list, stage, { shares }, { order }) {
+  // A student's changes, if they were made in this stage and fit this dealing.
+  const [x, ...rest] = list.slice(stage.length), values = rest.slice(0, shares.length), helpers = [...new Set(rest.slice(shares.length))];
+  const fits = values.length === shares.length && values.every((value) => value < order) && [x, ...helpers].every((one) => one < shares.length);
+  return fits && stage.every((one, k) => one === list[k]) ? { x, values, helpers } : null;
 }
 
 const productOf = (factors, modulus) => factors.reduce((product, factor) => (((product * factor) % modulus) + modulus) % modulus, 1);

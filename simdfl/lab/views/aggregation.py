@@ -17,16 +17,16 @@ from simdfl.aggregation.coordinatewise import Median
 from simdfl.aggregation.krum import Krum
 from simdfl.aggregation.rules import Mean
 from simdfl.aggregation.span import clip_factors
-from simdfl.lab.partition import partitioned
 from simdfl.lab.settings import Settings
 from simdfl.lab.views.observed import about, figure
+from simdfl.lab.what_if import scenario_to_run
 from simdfl.results.replay.calls import told_blocks
 from simdfl.simulation import RunResult, build
 
 
 def show(settings: Settings) -> dict[str, Any]:
     """Return, for each step of a run, the updates that were aggregated and the four aggregates."""
-    world = build(partitioned(settings.scenario(), settings.partition))
+    world = build(scenario_to_run(settings))
     sent: dict[int, dict[int, np.ndarray]] = defaultdict(dict)
     world.observer.gradients.watch = lambda step, peer, update: sent[step].update({peer: np.array(update)})
     run = world.run()

@@ -21,10 +21,10 @@ from contracts_model.terms import Finding, Phase
 from simdfl.chain.block import Block
 from simdfl.chain.execution import FEE_BURN
 from simdfl.chain.transaction import Receipt
-from simdfl.lab.partition import partitioned
 from simdfl.lab.settings import Settings
 from simdfl.lab.views.observed import about
 from simdfl.lab.views.source import Path, comments_of, following, functions_of, source_of
+from simdfl.lab.what_if import scenario_to_run
 from simdfl.results.replay.calls import Call, told_blocks
 from simdfl.results.replay.story import SETUP
 from simdfl.results.replay.words import short
@@ -53,7 +53,7 @@ ROLLBACK = "Peers roll back to the start of step {}"
 
 def show(settings: Settings) -> dict[str, Any]:
     """Return the transactions of a run by step, the storage as deployed, and the source that they ran."""
-    world = build(partitioned(settings.scenario(), settings.partition))
+    world = build(scenario_to_run(settings))
     assert world.chain is not None
     replay = Replay(world.chain.job.copy())
     run = world.run()

@@ -8,6 +8,7 @@ from typing import Any
 from simdfl.lab.partition import partitioned
 from simdfl.lab.settings import Settings
 from simdfl.lab.views.observed import about, figure
+from simdfl.lab.what_if import scenario_to_run
 from simdfl.network import Traffic
 from simdfl.network.transport import Copy
 from simdfl.results.replay.story import SETUP
@@ -21,9 +22,8 @@ TICKS = 10_000
 
 def show(settings: Settings) -> dict[str, Any]:
     """Return the messages, the time and the bytes of each step, of a run and of its twin."""
-    scenario = settings.scenario()
-    run, told = _observe(partitioned(scenario, settings.partition))
-    twin_run, twin_told = _observe(partitioned(unverified_twin(scenario), settings.partition))
+    run, told = _observe(scenario_to_run(settings))
+    twin_run, twin_told = _observe(partitioned(unverified_twin(settings.scenario()), settings.partition))
     keys = ("peer", "neighbour", "latency_s")
     return about(run, settings.steps) | {
         "has_chain": run.terms is not None,

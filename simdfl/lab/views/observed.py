@@ -10,7 +10,7 @@ from simdfl.simulation import RunResult
 def about(run: RunResult, steps: int) -> dict[str, Any]:
     """Return how a run of `steps` planned steps ended, and from which step on each peer is Byzantine, if ever."""
     since = [
-        None if not row["byzantine"] else 0 if row["role"] != "honest" else row["turned_step"]
+        None if not row["byzantine"] else row["turned_step"] if row["role"].startswith("honest") else 0
         for row in run.peers
     ]
     return {"outcome": run.outcome, "planned": steps, "byzantine": since}

@@ -19,10 +19,10 @@ from simdfl.crypto.sharing import opening
 from simdfl.crypto.sharing.base import Setting
 from simdfl.crypto.sharing.ldei import Ldei
 from simdfl.crypto.sharing.polynomial import evaluate, lagrange_at
-from simdfl.lab.partition import partitioned
 from simdfl.lab.settings import Settings
 from simdfl.lab.views.observed import about
 from simdfl.lab.views.small_group import Squares23, smallest_group
+from simdfl.lab.what_if import scenario_to_run
 from simdfl.results.replay.calls import told_blocks
 from simdfl.results.replay.chronicle import Chronicle
 from simdfl.results.replay.story import Step
@@ -39,7 +39,7 @@ WORKED = 2
 
 def show(settings: Settings) -> dict[str, Any]:
     """Return, for each beacon output of a run, what happened on chain and a dealing in miniature."""
-    world = build(partitioned(settings.scenario(), settings.partition))
+    world = build(scenario_to_run(settings))
     run = world.run()
     assert run.terms is not None
     assert world.chain is not None

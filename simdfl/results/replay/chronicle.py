@@ -80,6 +80,8 @@ class Chronicle:
         window.last = block.number
         window.calls += 1
         window.gas += call.gas
+        if call.function not in ("reveal", "deal"):  # these may have been sent a step earlier
+            step.idle = [peer for peer in step.idle if peer != call.sender]
         during = self._phase
         for event in call.events:
             handler = getattr(self, f"_on_{event.name.lower()}", None)
@@ -120,6 +122,7 @@ class Chronicle:
         # The contracts fix the active set at the lock, so it still holds those who were removed since.
         step = Step(f["step"], beginning=f["randomness"], is_closing=f["step"] == self._closing)
         step.roster = [peer for peer in f["at_work"] if peer not in self._removed]
+        step.idle = [] if step.is_closing else list(step.roster)
         for pair in pairs:
             (step.void if pair[0] in self._removed else step.pairs).append(pair)
         self.steps.append(step)
@@ -150,8 +153,7 @@ class Chronicle:
         self._step.counted = f["counted"]
 
     def _on_rests(self, f: dict[str, Any]) -> None:
-        gone = {removal.peer for removal in self._step.removals}
-        self._step.resting = [*self._step.resting, *(peer for peer in f["peers"] if peer not in gone)]
+        self._step.resting = [*self._step.resting, *(peer for peer in f["peers"] if peer not in self._removed)]
 
     # ---- beacon
 
@@ -220,6 +222,7 @@ class Chronicle:
         in_recovery, is_ban, lost = reason in SILENCE, slashed_wei is not None, slashed_wei or 0
         step = self._step
         self._removed.add(peer)
+        step.resting = [other for other in step.resting if other != peer]
         step.court_after = step.court_after if in_recovery else self._phase
         step.removals.append(Removal(step.number, peer, is_ban, reason, reporter, lost, reward_wei, in_recovery))
 

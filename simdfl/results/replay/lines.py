@@ -7,11 +7,13 @@ events stand in tables, which grow with the lines; hashes are cut, and numbers b
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from math import isnan
 from typing import Any
 
+from adversaries.families import FAMILIES
 from contracts_model.court import Kind
 from contracts_model.terms import Terms, Withheld
 from simdfl.plugins.protocols import Traits, known_traits
@@ -29,8 +31,17 @@ WEI_FIELDS = {"amount", "slashed"}
 EXACT_BITS = 53
 """Numbers of a page's script are exact up to here."""
 COMPLETED = "completed"
+LYING = re.compile("poisoning|Backdoors|falsified|Composition")
+"""Finds the families of attacks that send wrong gradients."""
 HARM = ("attack_success", "invalid_gradients_kept")
 """Columns of the table of steps that the timeline draws beside the accuracy."""
+DEEDS = {
+    **{name: "cheats" for family, names in FAMILIES.items() for name in names if not LYING.search(family)},
+    "withhold_reveal": "keeps its secret",
+    "bias_beacon": "plays with the dice",
+    "lazy_validator": "checks nothing",
+}
+"""What is said of an attacker that sends no wrong gradient. Any other one lies."""
 
 
 @dataclass(frozen=True)
@@ -134,8 +145,16 @@ class Lines:
             for removal in removals:
                 (fines if removal["kind"] == "fined" else found).append(_removal(number, removal))
             senders = sorted(self._sent.get(number, roster))
-            self._steps.append(Step(number, roster=roster, contributors=senders, removals=found, fines=fines))
+            idle = [peer for peer in roster if peer not in senders and self._sends_unless_down(peer)]
+            step = Step(number, roster=roster, contributors=senders, idle=idle, removals=found, fines=fines)
+            self._steps.append(step)
         self._rows[number] = row
+
+    def _sends_unless_down(self, peer: int) -> bool:
+        """Return whether a missing gradient means that a peer does nothing, and not that it validates or lags."""
+        traits = self.about.traits
+        may_go_down = re.search(r", (crash|leave|churn)", self.about.peers[peer]["role"])
+        return bool(may_go_down) or not (traits.is_checked or traits.has_own_models)
 
     @property
     def newest_step(self) -> int:
@@ -247,6 +266,7 @@ class Lines:
             "others": _values_at(step.number, self.about.others),
             **{f"others_{name}": _values_at(step.number, runs) for name, runs in self.about.others_harm.items()},
             "roster": step.roster,
+            "idle": step.idle,
             "pairs": [[validator, target, step.found.get(validator)] for validator, target in step.pairs],
             "drawn": step.drawn,
             "contributors": step.contributors,
@@ -283,12 +303,13 @@ def _values_at(step: int, runs: Mapping[str, Mapping[int, float]]) -> list[float
 
 
 def _peer(row: Row) -> dict[str, Any]:
-    """Return what a peer is, and the first step in which it lies, None if it never does."""
-    if row["turned_step"] is None:
-        return {"role": row["role"], "lies": 0 if row["byzantine"] else None}
-    step, was_honest = int(row["turned_step"]), row["role"].startswith("honest")
-    role = f"{row['role']}, from step {step} on {row['became']}"
-    return {"role": role, "lies": (step if was_honest else 0) if row["byzantine"] else None}
+    """Return what a peer is, and if it is Byzantine, from which step on and what it does."""
+    role, step = row["role"], row["turned_step"]
+    if not row["byzantine"]:
+        return {"role": role, "lies": None}
+    has_turned = step is not None and role.startswith("honest")
+    attack = row["became"] if has_turned else role.partition(",")[0]
+    return {"role": role, "lies": int(step) if has_turned else 0, "deed": DEEDS.get(attack, "lies")}
 
 
 def removal_data(removal: Removal) -> dict[str, Any]:

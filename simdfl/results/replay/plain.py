@@ -81,7 +81,7 @@ def _compute(step: Step, terms: Terms) -> str:
         over = "This step has no training." if step.postponed_to else "Training is over."
         return (f"{over} {opened(checks)}." if checks else over) + by_all
     text = (
-        f"{len(step.roster) - len(step.pairs)} peers each look at some examples and work out a proposal: how to "
+        f"{step.workers} peers each look at some examples and work out a proposal: how to "
         "change the model so that it gets more of them right."
     )
     return (f"{text} Meanwhile {checks}." if checks else text) + void_checks(step) + by_all

@@ -102,7 +102,7 @@ def _compute(step: Step, terms: Terms) -> str:
     if step.is_closing:
         over = "This step has no training." if step.postponed_to else "Training is over."
         return (f"{over} {opened(checks)}." if checks else over) + by_all
-    working = len(step.roster) - len(step.pairs)
+    working = step.workers
     batches = f"that r{raised(step.number - 1)} = {short(step.beginning)} gives it."
     text = f"{working} peers compute gradients gᵢ, each on the batch {batches}"
     if step.local_epochs:

@@ -102,6 +102,8 @@ class Step:
     """By validator, whether it found its target's gradient right."""
     contributors: list[int] = field(default_factory=list)
     roots: dict[int, str] = field(default_factory=dict)
+    idle: list[int] = field(default_factory=list)
+    """Who has a seat, but gives no sign of life in this step."""
     counted: list[int] = field(default_factory=list)
     """Whose gradients more than half of the peers got."""
     resting: list[int] = field(default_factory=list)
@@ -154,6 +156,11 @@ class Step:
     """Share of its targets on which the attack succeeds after the step, where that was evaluated."""
     invalid_gradients_kept: int | None = None
     """In the model after the step, where the simulator counts them."""
+
+    @property
+    def workers(self) -> int:
+        """How many peers compute a gradient."""
+        return len(set(self.roster) - set(self.idle) - {validator for validator, _ in self.pairs})
 
     @property
     def finders(self) -> list[int]:

@@ -103,9 +103,9 @@ def _compute(step: Step) -> tuple[str, str]:
     elif step.local_steps > 1:
         work = f"make {step.local_steps} steps alone, each on batches of its own; gᵢ is their sum"
     return (
-        f"{len(step.roster)} peers each look at some examples and work out a proposal: how to change the model "
+        f"{step.workers} peers each look at some examples and work out a proposal: how to change the model "
         "so that it gets more of them right.",
-        f"{len(step.roster)} peers {work}.",
+        f"{step.workers} peers {work}.",
     )
 
 

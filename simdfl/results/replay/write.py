@@ -31,7 +31,10 @@ SCRIPTS = (
     "controls.js",
 )
 """In this order they are one script, which does nothing by itself."""
-EXPORTS = ("player", "controls", "make", "draw", "keepingFocus", "stepName", "COUNTS")
+EXPORTS = (
+    *("player", "controls", "addressKeeper", "isForElement", "make", "draw", "keepingFocus"),
+    *("stepName", "capital", "percent", "COUNTS", "SETUP"),
+)
 START = "start.js"
 """Reads the runs that a page carries, and shows them."""
 

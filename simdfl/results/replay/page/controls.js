@@ -1,14 +1,15 @@
 // controls(root, options) keeps the time for all players of a page and moves them together. It finds its buttons,
 // the slider, the curve and the switches inside `root` by their `data-does`; those that are not there are left out.
 //
-// options  follows  whether the address names the place, as #step=3&phase=court (default: it does)
-//          name     returns what the curve of a single run is called (default: "this run")
-//          moved    called with { step, phase } whenever a moment is shown
+// options  went     called with { step, phase } when a hand or playing has moved the time
+//          looked   called with the names of the switches that are on, when a hand has changed one
+//          moved    called whenever a moment is drawn
 //
 // What it returns has
 //   add(player), remove(player)
-//   go({ step, phase })      goes to a moment that is known already; `phase` may be left out
-//   place()                  { step, phase } of the present moment
+//   show({ step, phase })    shows a moment, or the nearest that is known; `phase` may be left out
+//   look(names)              turns these switches on, and the others off
+//   place(), all()           the present moment, and all that are known: see `timesOf`
 //   play(wanted)             plays on, or pauses
 // Whoever moves the time or looks at something by hand pauses it.
 
@@ -21,7 +22,7 @@ function controls(root, options = {}) {
   const does = Object.fromEntries([...root.querySelectorAll("[data-does]")].map((one) => [one.dataset.does, one]));
   const isCalm = matchMedia("(prefers-reduced-motion: reduce)"), players = [];
   const look = { exact: false, lies: false, table: false };
-  let times = [], now = 0, isPlaying = false, began = 0, isMoving = false, timer = 0, stepAt = () => 0;
+  let times = [], now = 0, isPlaying = false, began = 0, isMoving = false, stepAt = () => 0;
 
   const pace = () => PACES[does.pace?.value ?? "phases"];
   const partOf = (time) => Math.min(1, (time - began) / Math.max(1, pace().move));
@@ -31,14 +32,17 @@ function controls(root, options = {}) {
 
   function go(index, isAsked = true) {
     if (!times.length) return;
+    turnTo(index, isAsked);
+    options.went?.(times[now]);
+  }
+
+  function turnTo(index, isAsked) {
     now = Math.min(times.length - 1, Math.max(0, index));
-    if (now === times.length - 1 && players.every(({ story }) => story.end)) setPlaying(false);
+    if (isOver()) setPlaying(false);
     began = performance.now();
     isMoving = !isCalm.matches && pace().move > 0;
     draw();
     if (isAsked || times[now].event || times[now + 1]?.step !== times[now].step) say();
-    clearTimeout(timer);
-    timer = setTimeout(keepPlace, 250); // browsers allow few changes of the address a second
   }
 
   const byHand = (act) => (...values) => {
@@ -68,13 +72,13 @@ function controls(root, options = {}) {
     if (does.phases) drawPhases();
     if (does.tabs) drawTabs();
     drawLines();
-    options.moved?.(times[now]);
+    options.moved?.();
   }
 
   function drawLines() {
     if (does.curve && times.length) {
       stepAt = drawCurve(does.curve, players.map((player, index) =>
-        ({ story: player.story, moment: momentOf(index), title: players.length > 1 ? player.title() : options.name?.() ?? "this run" })), look);
+        ({ story: player.story, moment: momentOf(index), title: players.length > 1 ? player.title() : "this run" })), look);
     }
   }
 
@@ -90,6 +94,8 @@ function controls(root, options = {}) {
       const name = words.name[look.exact ? EXACT : PLAIN] + flag;
       return make("button", { type: "button", ...state, onclick: byHand(() => go(time.index)) }, name);
     })));
+    const current = does.phases.querySelector("[aria-current]"); // a narrow page scrolls them sideways
+    does.phases.scrollLeft = current.offsetLeft - (does.phases.clientWidth - current.offsetWidth) / 2;
   }
 
   function drawTabs() {
@@ -118,14 +124,11 @@ function controls(root, options = {}) {
 
   const find = ({ step, phase }) => {
     const index = times.findIndex((time) => time.step === step && time.phase === phase);
-    return index >= 0 ? index : times.findIndex((time) => time.step === step);
+    const following = times.findIndex((time) => time.step >= step);
+    return [index, following, times.length - 1].find((found) => found >= 0); // a run may not have come so far
   };
 
-  function pointAt(step) {
-    // While a run is computed, the slider and the curve reach beyond its newest step.
-    const index = find({ step });
-    go(index >= 0 ? index : step > times[now].step ? times.length - 1 : 0);
-  }
+  const pointAt = (step) => go(find({ step }));
 
   function jumpStep(by) {
     const first = find({ step: times[now].step });
@@ -141,13 +144,15 @@ function controls(root, options = {}) {
   }
 
   function next() {
-    // Where playing goes on: to the next phase, or to what is worth seeing most in the next step.
-    if (!pace().isStepwise) return now + 1;
+    // Where playing goes on: to the next phase; or to the next event, and through a step without any to its end.
     const following = times.find((time) => time.step > times[now].step);
-    if (!following) return now + 1;
-    const inside = times.map((time, index) => ({ ...time, index })).filter((time) => time.step === following.step);
-    return (inside.findLast((time) => time.event) ?? inside.at(-1)).index;
+    if (!pace().isStepwise || !following) return now + 1;
+    const last = times.findLastIndex((time) => time.step === following.step);
+    const event = times.findIndex((time, index) => index > now && index <= last && time.event);
+    return event >= 0 ? event : last;
   }
+
+  const isOver = () => now === times.length - 1 && players.every(({ story }) => story.end);
 
   function setPlaying(wanted) {
     isPlaying = wanted;
@@ -155,7 +160,7 @@ function controls(root, options = {}) {
   }
 
   function play(wanted = !isPlaying) {
-    if (wanted && now === times.length - 1 && players.every(({ story }) => story.end)) go(0);
+    if (wanted && isOver()) go(0);
     setPlaying(wanted);
     began = performance.now();
   }
@@ -174,10 +179,9 @@ function controls(root, options = {}) {
     times = timesOf(players.map(({ story }) => story));
     if (!players.length) clear();
     if (!times.length) return;
-    const index = place ? find(place) : 0;
-    if (place && index >= 0 && times.length) now = index;
-    if (!place) go(Math.max(0, placeAsked()), true);
-    else draw();
+    now = place ? find(place) : 0;
+    if (place) draw();
+    else turnTo(0, true);
   }
 
   const add = (player) => {
@@ -198,37 +202,34 @@ function controls(root, options = {}) {
     change();
   };
 
-  // ---- the address keeps the place
+  // ---- what a page sets
 
-  const isFollowed = () => options.follows !== false && !location.href.startsWith("about:");
-
-  function keepPlace() {
-    if (!isFollowed()) return;
-    const { step, phase } = times[now];
-    history.replaceState(null, "", `#step=${step === SETUP ? "setup" : step}&phase=${phase}`);
+  function show(place) {
+    if (times.length && find(place) !== now) turnTo(find(place), true);
   }
 
-  function placeAsked() {
-    if (!isFollowed()) return -1;
-    const asked = new URLSearchParams(location.hash.slice(1));
-    const step = asked.get("step") === "setup" ? SETUP : Number(asked.get("step") ?? NaN);
-    return find({ step, phase: asked.get("phase") });
+  function setLook(names) {
+    const changed = Object.keys(look).filter((name) => look[name] !== names.includes(name));
+    for (const name of Object.keys(look)) {
+      look[name] = names.includes(name);
+      root.classList.toggle(name, look[name]);
+      if (does[name]) does[name].checked = look[name];
+    }
+    if (changed.length && times.length) draw();
   }
 
   // ---- buttons and keys
 
   const KEYS = {
-    " ": () => play(), ArrowRight: () => go(now + 1), ArrowLeft: () => go(now - 1),
+    " ": () => isOver() || play(), // who wants to pause too late has not asked for the beginning
+    ArrowRight: () => go(now + 1), ArrowLeft: () => go(now - 1),
     ArrowDown: () => jumpStep(1), ArrowUp: () => jumpStep(-1),
     Home: () => go(0), End: () => go(times.length - 1), e: jumpEvent, E: jumpEvent,
   };
 
   function onKey(event) {
-    const { target, key } = event;
-    if (event.ctrlKey || event.metaKey || event.altKey) return;
-    if (target.matches("select, textarea, [type=text], [type=number]")) return;
-    if (key === " " && target.matches("button, input")) return;
-    if (!KEYS[key] || !times.length) return;
+    const { key } = event;
+    if (!KEYS[key] || !times.length || isForElement(event)) return;
     (key === " " ? KEYS[key] : byHand(KEYS[key]))();
     event.preventDefault();
   }
@@ -244,19 +245,18 @@ function controls(root, options = {}) {
   }
   for (const name of Object.keys(look)) {
     does[name]?.addEventListener("change", () => {
-      look[name] = does[name].checked;
-      root.classList.toggle(name, look[name]);
-      if (times.length) draw();
+      const names = Object.keys(look).filter((one) => does[one]?.checked);
+      setLook(names);
+      options.looked?.(names);
     });
   }
   does.slider?.addEventListener("pointerdown", () => setPlaying(false));
   does.slider?.addEventListener("input", byHand(() => pointAt(Number(does.slider.value))));
   addEventListener("keydown", onKey);
-  addEventListener("hashchange", () => { if (placeAsked() >= 0) go(placeAsked()); });
   new ResizeObserver(drawLines).observe(does.curve ?? root);
   setPlaying(false);
   requestAnimationFrame(frame);
-  return { add, remove, play, go: (place) => go(find(place)), place: () => times[now] };
+  return { add, remove, play, show, look: setLook, place: () => times[now], all: () => times };
 }
 
 function timesOf(stories) {

@@ -21,7 +21,7 @@ function tellPeer(story, peer, moment, look) {
   const inWords = (line) => (look.exact ? line : line.replace("gradient", "proposal"));
   const past = historyOf(story, peer, moment).map((line) => make("li", {}, inWords(line)));
   const isKnown = standing(story, peer, moment) === "out" || look.lies;
-  const side = !isKnown ? "" : liesBy(story, peer, moment) ? " lies" : " is honest";
+  const side = !isKnown ? "" : liesBy(story, peer, moment) ? ` ${story.run.peers[peer].deed}` : " is honest";
   const role = isKnown && look.exact ? ` (${story.run.peers[peer].role})` : "";
   const content = [...lines.map((line) => make("p", {}, line)), make("ul", {}, ...past)];
   return { title: `Peer ${peer}${side}${role}`, content };
@@ -31,6 +31,7 @@ const sentence = (text) => text && `${capital(text)}.`;
 
 function taskText(peer, moment) {
   const { step } = moment, found = hasFound(peer, moment) ? ["has found a cheat as a checker"] : [];
+  if (step.idle.includes(peer)) return "takes no part in this step";
   const whom = step.pairs.filter(([validator]) => validator === peer).map(([, target]) => `checks peer ${target}`);
   const by = step.pairs.filter(([, target]) => target === peer).map(([validator]) => `is checked by peer ${validator}`);
   return [...whom, ...by, ...found].join(", and ");

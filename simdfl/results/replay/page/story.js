@@ -5,7 +5,7 @@ const SETUP = -1;
 const PLAIN = 0, EXACT = 1; // texts come in plain words, and in the paper's notation
 const STEP = {
   accuracy: null, others: [], roster: [], pairs: [], drawn: [], contributors: [], dealers: [], silent: [],
-  helpers: [], joined: [], cases: [], sent: [], removals: [], history: [], finders: [],
+  helpers: [], joined: [], cases: [], sent: [], removals: [], history: [], finders: [], idle: [],
 };
 
 const makeStory = (run) =>
@@ -48,7 +48,8 @@ function standing(story, peer, moment) {
   const isBack = ({ number, joined }) =>
     joined.includes(peer) && number >= removal.step && isOver(number, "update", moment);
   if (removal && !story.steps.some(isBack)) return "out";
-  return moment.step.roster.includes(peer) || moment.scene.phase === "end" ? "active" : "absent";
+  const { roster, idle } = moment.step;
+  return (roster.includes(peer) && !idle.includes(peer)) || moment.scene.phase === "end" ? "active" : "absent";
 }
 
 function liesBy({ run }, peer, { step }) {

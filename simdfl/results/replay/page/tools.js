@@ -32,10 +32,57 @@ function typeset(text) {
 }
 
 function keepingFocus(root, change) {
-  // Draw something anew; the button that had the focus has it afterwards too.
-  const index = [...root.querySelectorAll("button")].indexOf(document.activeElement);
+  // Draw something anew; the control that had the focus has it afterwards too. It is known by its name, or its rank.
+  const focused = document.activeElement, controls = () => [...root.querySelectorAll("button, select")];
+  const name = ["id", "data-rule", "data-turn", "data-view"].find((one) => focused?.hasAttribute(one));
+  const wasInside = root.contains(focused), rank = root === document.body ? -1 : controls().indexOf(focused);
   change();
-  if (index >= 0) root.querySelectorAll("button")[index]?.focus({ preventScroll: true });
+  if (!wasInside || document.activeElement !== document.body) return;
+  const again = name ? root.querySelector(`${focused.localName}[${name}="${CSS.escape(focused.getAttribute(name))}"]`) : controls()[rank];
+  again?.focus({ preventScroll: true });
+}
+
+let isPointedAt = false; // whether the focus is where a click has left it
+addEventListener("pointerdown", () => { isPointedAt = true; }, true);
+addEventListener("keydown", ({ key }) => { isPointedAt &&= key !== "Tab"; }, true);
+
+function isForElement({ target, key, ctrlKey, metaKey, altKey }) {
+  // Whether a key is not the page's. The space bar presses a button only if the Tab key has led there, and
+  // pressing it would change something.
+  if (ctrlKey || metaKey || altKey || document.querySelector("dialog[open]")) return true;
+  if (target.matches("select, textarea, [type=text], [type=number]")) return true;
+  const isIdle = isPointedAt || target.matches("[aria-pressed=true], [aria-current]");
+  return key === " " && target.matches("button, [type=checkbox]") && !isIdle;
+}
+
+function addressKeeper() {
+  // Writes the address, in place or as a new entry of the history. Browsers allow only about three changes a second
+  // in the long run, so after a burst the newest one waits for its turn.
+  const PAUSE_MS = 350, BURST_MS = 7000;
+  let timer = 0, free = 0, waiting = null;
+  const forget = () => {
+    clearTimeout(timer);
+    waiting = null;
+  };
+  function flush() {
+    if (waiting) history.replaceState(waiting.entry, "", waiting.hash);
+    forget();
+  }
+  function write(hash, { isNew = false, entry = null } = {}) {
+    if (isNew && hash !== (waiting?.hash ?? location.hash)) {
+      flush();
+      history.pushState(entry, "", hash);
+      return;
+    }
+    const wasWaiting = waiting !== null;
+    waiting = { hash, entry };
+    if (wasWaiting) return;
+    free = Math.max(free, Date.now() - BURST_MS) + PAUSE_MS;
+    if (free <= Date.now()) flush();
+    else timer = setTimeout(flush, free - Date.now());
+  }
+  addEventListener("popstate", forget); // what waits belongs to the entry that was left
+  return { write };
 }
 
 const capital = (text) => text && text[0].toUpperCase() + text.slice(1);

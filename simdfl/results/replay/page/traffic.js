@@ -18,7 +18,7 @@ function trafficOf(stage, { step, scene }) {
   // Return flights: from where to where, of what, and in which part of the phase's time.
   const { run } = stage.story;
   const send = (peers, kind, start = 0, end = 1) => toCentre(stage, peers, kind, start, end);
-  const active = step.roster;
+  const active = step.roster.filter((peer) => !step.idle.includes(peer));
   const posted = step.contributors.length ? step.contributors : active;
   const phases = {
     register: () => send(active, "deposit"),
@@ -28,7 +28,7 @@ function trafficOf(stage, { step, scene }) {
       if (run.pattern === "server") return send(step.contributors, "gradient");
       if (run.has_store) return [...send(step.contributors, "message", 0, 0.5), ...send(active, "message", 0.5, 1).map(turned)];
       const kind = { models: "model", messages: "message" }[run.sends] ?? "gradient";
-      if (run.pattern === "neighbours") return gossip(stage, kind, 0, 1);
+      if (run.pattern === "neighbours") return gossip(stage, kind, 0, 1, step.idle);
       if (step.owners) return summing(stage, step);
       return allToAll(stage, step.contributors, active, kind, 0, 1);
     },
@@ -61,10 +61,10 @@ function toCentre({ places, centre, ledger: { width, height } }, peers, kind, st
   });
 }
 
-function gossip(stage, kind, start, end) {
+function gossip(stage, kind, start, end, idle = []) {
   // Over every link of the overlay, both ways unless it has a direction.
   const { links, one_way = [] } = stage.story.run, closed = new Set(one_way.map(([a, b]) => `${b},${a}`));
-  const ways = links.flatMap(([a, b]) => [[a, b], [b, a]]).filter((way) => !closed.has(String(way)));
+  const ways = links.flatMap(([a, b]) => [[a, b], [b, a]]).filter((way) => !closed.has(String(way)) && !idle.includes(way[0]));
   return flightsOf(stage, ways, kind, start, end);
 }
 
@@ -103,7 +103,7 @@ function drawTrail(parent, { from, to, kind }, count) {
 function arrowsOf({ step, scene }) {
   // Return who looks at whom, and who accuses whom: (from, to, kind), and "late" if that comes out at the end.
   if (["compute", "commit"].includes(scene.phase)) {
-    return step.pairs.map(([validator, target, isRight]) =>
+    return step.pairs.filter(([validator]) => !step.idle.includes(validator)).map(([validator, target, isRight]) =>
       [validator, target, scene.phase === "commit" && isRight === false ? "accusation" : "look"]);
   }
   if (scene.phase === "court") {

@@ -122,6 +122,7 @@ gpu-compiler:
 # What CI rotates or leaves out, and the manual. Started again, it skips the tests that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs $(VENV)/.installed-torch
 	.ci/provide chromium
+	.ci/provide firefox
 	$(BIN)/python -m simdfl.live.requirements
 	$(MAKE) outside OPTIONS="$(OPTIONS) $(RESUME)"
 	$(MAKE) gpu-compiler OPTIONS="$(OPTIONS) $(RESUME)"

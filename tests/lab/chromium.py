@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tornado.httpclient import AsyncHTTPClient
 from tornado.websocket import WebSocketClientConnection, websocket_connect
 
 CHROMIUM = shutil.which("chromium")
@@ -23,6 +22,10 @@ WAIT_S = 60.0
 PORT = 8723 + int(os.environ.get("PYTEST_XDIST_WORKER", "0").removeprefix("gw"))
 """Each process that runs tests has a lab of its own."""
 ADDRESS = f"http://127.0.0.1:{PORT}/"
+
+SETTLED = """(!document.querySelector('.waiting') && document.querySelector(
+  '.player, #inside .card, #question:not([hidden]) #answers button, #notice:not(:empty)'))"""
+"""True when the lab shows what its address asks for."""
 
 needs_chromium = pytest.mark.skipif(
     CHROMIUM is None, reason="chromium is not installed (apt-get install chromium)"
@@ -46,8 +49,11 @@ class Tab:
             if message.get("id") == number:
                 assert "error" not in message, message["error"]
                 return message["result"]
-            if message.get("method") in ("Runtime.exceptionThrown", "Runtime.consoleAPICalled", "Log.entryAdded"):
-                self.complaints.append(json.dumps(message["params"]))
+            self._note(message)
+
+    def _note(self, message: dict[str, Any]) -> None:
+        if message.get("method") in ("Runtime.exceptionThrown", "Runtime.consoleAPICalled", "Log.entryAdded"):
+            self.complaints.append(json.dumps(message["params"]))
 
     async def open(self, address: str, width: int = 1366, height: int = 768) -> None:
         """Go somewhere."""
@@ -59,6 +65,27 @@ class Tab:
         )
         await self.do("Page.navigate", url=address)
         await self.until("document.readyState === 'complete'")
+
+    async def before_each_page(self, script: str) -> None:
+        """Run a script before those of every page that is loaded from now on."""
+        await self.do("Page.enable")
+        await self.do("Page.addScriptToEvaluateOnNewDocument", source=script)
+
+    async def reload(self) -> None:
+        """Load the page again, and wait until its script has drawn it."""
+        await self.run("globalThis.isOld = true")
+        await self.do("Page.reload")
+        await self.until("!globalThis.isOld && document.querySelector('#change')?.textContent")
+
+    async def back(self) -> None:
+        """Press the browser's Back button, where that stays within the page."""
+        await self.run("new Promise((done) => { onpopstate = () => setTimeout(done, 30); history.back(); })")
+
+    async def copy_link(self) -> str:
+        """Return the link that the lab's button copies."""
+        await self.click("#copy")
+        await self.press("Escape")
+        return await self.run("document.querySelector('#address').value")
 
     async def run(self, script: str) -> Any:
         """Return the value of an expression on the page."""
@@ -103,9 +130,11 @@ class Tab:
         await self.run(f"{one}.scrollIntoView({{ block: 'center' }})")
         box = await self.run(f"{one}.getBoundingClientRect().toJSON()")
         assert box["width"], f"{selector} cannot be seen"
-        at = {"x": box["x"] + box["width"] / 2, "y": box["y"] + box["height"] / 2}
+        await self._click_at(box["x"] + box["width"] / 2, box["y"] + box["height"] / 2)
+
+    async def _click_at(self, x: float, y: float) -> None:
         for kind in ("mousePressed", "mouseReleased"):
-            await self.do("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **at)
+            await self.do("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, x=x, y=y)
 
     async def choose(self, rule: str, value: object) -> None:
         """Choose a value of a rule from its list."""
@@ -141,17 +170,24 @@ class Browser:
         self._process = subprocess.Popen(command, stderr=subprocess.DEVNULL)  # type: ignore[arg-type]
 
     async def tab(self) -> Tab:
-        """Return a new tab."""
+        """Return a new tab, which shares no storage with any other."""
         file = self._profile / "DevToolsActivePort"
         async with asyncio.timeout(WAIT_S):
             while not file.exists() or not file.read_text().count("\n"):
                 await asyncio.sleep(0.05)
-        port = file.read_text().splitlines()[0]
-        answer = await AsyncHTTPClient().fetch(
-            f"http://127.0.0.1:{port}/json/new?about:blank", method="PUT", body=""
+        port, path = file.read_text().splitlines()
+        socket = await websocket_connect(f"ws://127.0.0.1:{port}{path}")
+        browser = Tab(socket)
+        context = await browser.do("Target.createBrowserContext")
+        target = (await browser.do("Target.createTarget", url="about:blank", **context))["targetId"]
+        socket.close()
+        while await socket.read_message() is not None:
+            pass
+        tab = Tab(
+            await websocket_connect(f"ws://127.0.0.1:{port}/devtools/page/{target}", max_message_size=2**28)
         )
-        address = json.loads(answer.body)["webSocketDebuggerUrl"]
-        return Tab(await websocket_connect(address, max_message_size=2**28))
+        await tab.do("Emulation.setFocusEmulationEnabled", enabled=True)
+        return tab
 
     def close(self) -> None:
         """End it."""

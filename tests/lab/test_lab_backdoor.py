@@ -232,8 +232,7 @@ def test_a_wrong_answer_is_handed_in_as_the_students_own(visit) -> None:
         await tab.start(f"{ADDRESS}#exercise=7&seed=7", "#answers button")
         chosen = await tab.text("#answers button")
         await tab.click("#answers button")
-        correction, _, line = (await tab.text("#verdict")).partition("Your own answer")
-        assert chosen not in correction
-        assert line.endswith(f"lesson 7, seed 7: {chosen}")
+        assert chosen not in await tab.text("#verdict")
+        assert await tab.text("#line") == f"lesson 7, seed 7: {chosen}"
 
     visit(play)

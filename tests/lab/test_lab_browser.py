@@ -91,7 +91,7 @@ def test_liars_who_could_steer_the_job_are_refused_on_the_button(visit) -> None:
         buttons = await tab.run(
             "[...document.querySelectorAll('.turn button')].map((one) => [one.innerText, one.disabled])"
         )
-        assert buttons == [["lies", True], ["crashes", True], ["leaves", True], ["keeps its secret", False]]
+        assert buttons == [["lies", True], ["crashes", True], ["leaves", True], ["keeps its secret", True]]
         assert "steer" in await tab.run("document.querySelector('.turn').innerText")
 
     visit(play)
@@ -164,7 +164,7 @@ def test_keys_alone_answer_an_exercise_and_nothing_is_told_before(visit) -> None
         await tab_to(tab, "#answers button")
         await tab.press("Enter")
         await tab.until("!document.querySelector('#verdict').hidden")
-        assert "lesson 3, seed 17: " in await tab.run("document.querySelector('#verdict').innerText")
+        assert "lesson 3, seed 17: " in await tab.text("#hand-in")
         assert await tab.run("document.querySelector('#question').hidden")
         for _ in range(30):
             await tab.press("ArrowDown")

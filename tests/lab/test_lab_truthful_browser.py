@@ -125,8 +125,7 @@ def test_whoever_points_at_something_pauses(visit) -> None:
 @pytest.mark.parametrize("target", ["slider", "curve"])
 def test_pointing_at_a_step_that_is_not_yet_computed_shows_the_newest_one(visit, target) -> None:
     async def play(tab: Tab) -> None:
-        await tab.do("Page.enable")
-        await tab.do("Page.addScriptToEvaluateOnNewDocument", source=STOPS_AFTER_STEP_3)
+        await tab.before_each_page(STOPS_AFTER_STEP_3)
         await tab.start(f"{ADDRESS}#steps=20&step=1", PLAYER)
         await tab.until("document.querySelector('.place').innerText.startsWith('Step 1 ')")
         await tab.click(f"[data-does={target}]")  # in its middle, near step 10

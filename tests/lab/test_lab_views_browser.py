@@ -192,7 +192,7 @@ def test_a_view_opens_at_the_step_of_the_run_and_its_link_brings_it_back(visit) 
         assert "verified" in await tab.text("#notice")
         await tab.click("[data-goes=forward]")
         seen = await tab.text("#inside")
-        await tab.until("location.hash.endsWith('view=contracts&steps=4&defence=check&step=2&at=1')")
+        await tab.until("location.hash.endsWith('view=contracts&steps=4&defence=none&step=2&at=1')")
         await tab.start(await tab.run("location.href"), SHOWN)
         assert await tab.text("#inside") == seen
         await tab.click("[data-view=run]")
@@ -209,7 +209,7 @@ def test_a_look_at_the_contracts_leaves_the_run_its_defence(visit, chosen, shown
     async def play(tab: Tab) -> None:
         await tab.start(f"{ADDRESS}#steps=3&defence={chosen}&step=1", ".player.first")
         await tab.click("[data-view=contracts]")
-        await tab.until(f"location.hash.includes('view=contracts') && location.hash.includes('defence={shown}')")
+        await tab.until(f"location.hash.includes('view=contracts') && location.hash.includes('defence={chosen}')")
         assert bool(await tab.text("#notice")) == (shown != chosen)
         await tab.click("[data-view=run]")
         await tab.until(f"document.querySelector('[data-rule=\"defence={chosen}\"][aria-pressed=true]')", 5)

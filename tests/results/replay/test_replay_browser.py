@@ -13,8 +13,10 @@ import pytest
 
 from simdfl.cli import main
 from simdfl.results.replay.lines import About, Lines
+from simdfl.results.replay.live import stream_run
 from simdfl.results.replay.source import Recorded
 from simdfl.results.replay.write import render
+from simdfl.scenario import loads
 from tests.results.browsing import LIVELY, browse, complaints, needs_chromium, visit
 from tests.results.recorded_run import small_run, small_tables, write_small
 
@@ -38,6 +40,15 @@ const press = (key, target = document.body) =>
   target.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true, cancelable: true }));
 const click = (selector) =>
   document.querySelector(selector).dispatchEvent(new MouseEvent("click", { bubbles: true }));
+"""
+CHECKED = """
+name: checked
+seed: 1
+protocol: {name: verified, steps: 4}
+peers: {count: 20}
+beacon: {group: ideal}
+learning: {model: {name: logistic}}
+adversaries: [{name: sign_flip, count: 6, start_step: 1, params: {scale: 1000}}]
 """
 
 
@@ -287,3 +298,48 @@ def test_light_and_dark_fill_the_window(page: Path, tmp_path: Path) -> None:
         assert 0.005 < (np.ptp(pixels, axis=2) > 0.3).mean() < 0.5
         means.append(pixels.mean())
     assert means[0] < 0.3 < 0.7 < means[1]
+
+
+@pytest.fixture(scope="module")
+def checked_page(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the replay of a job with checkers, which convict several liars within two steps."""
+    lines: list[str] = []
+    stream_run(loads(CHECKED, "checked").scenario, lines.append)
+    file = tmp_path_factory.mktemp("checked") / "replay.html"
+    file.write_text(render("checked", [lines]), encoding="utf-8")
+    return file
+
+
+def test_no_banned_peer_must_rest(checked_page: Path, tmp_path: Path) -> None:
+    script = """
+        for (let k = 0; k < 60; k += 1) { said.push(shown(".words .text")); press("ArrowRight"); }
+        said.push(document.querySelectorAll(".peer.out").length);
+    """
+    *texts, out = play(checked_page, tmp_path, script)
+    assert out == 6
+    assert [text for text in texts if "must rest" in text] == []
+
+
+@pytest.mark.parametrize("pace", ["steps", "hurry"])
+def test_playing_by_steps_stops_wherever_a_peer_is_slashed(checked_page: Path, tmp_path: Path, pace: str) -> None:
+    script = f"""
+        does("pace").value = "{pace}"; press(" ");
+        for (let k = 0; k < 30; k += 1) {{
+          said.push(...[...document.querySelectorAll(".peer.falling")].map((one) => one.dataset.peer));
+          pass(1501);
+        }}
+    """
+    assert len(set(play(checked_page, tmp_path, script))) == 6
+
+
+def test_on_a_phone_the_stage_is_large_and_stays_in_its_place(checked_page: Path, tmp_path: Path) -> None:
+    script = """
+        document.body.style.width = "360px";
+        for (let k = 0; k < 60; k += 1) {
+          const { top, height } = document.querySelector(".scene").getBoundingClientRect();
+          found.push([top + scrollY, height]);
+          press("ArrowRight");
+        }
+    """
+    [place] = {*complaints(checked_page, tmp_path, "390,844", 1, TOOLS + script)}
+    assert json.loads(place)[1] >= 250

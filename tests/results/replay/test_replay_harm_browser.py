@@ -32,7 +32,7 @@ SCREENS = [(1366, 768), (360, 740)]
 TOOLS = """
 const all = (selector, root = document) => [...root.querySelectorAll(selector)];
 const does = (name) => document.querySelector(`[data-does="${name}"]`);
-const go = (step, phase) => page.go({ step, phase });
+const go = (step, phase) => page.show({ step, phase });
 const isWithin = (one, box) => {
   const a = one.getBoundingClientRect(), b = box.getBoundingClientRect();
   return !a.width || Math.max(b.left - a.left, a.right - b.right, b.top - a.top, a.bottom - b.bottom) <= 1;

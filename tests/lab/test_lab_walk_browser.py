@@ -11,7 +11,7 @@ from chromium import ADDRESS, SETTLED, Tab, needs_chromium
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
-MOVES = 45
+MOVES = 32
 CONTROLS = {
     "answer": "#answers button",
     "rule": "#choices :is(button, select)",

@@ -144,17 +144,20 @@ class Lines:
             fines: list[Removal] = []
             for removal in removals:
                 (fines if removal["kind"] == "fined" else found).append(_removal(number, removal))
-            senders = sorted(self._sent.get(number, roster))
-            idle = [peer for peer in roster if peer not in senders and self._sends_unless_down(peer)]
+            idle = [peer for peer in roster if self._is_idle(peer, number)]
+            senders = sorted(self._sent.get(number, set(roster) - set(idle)))
             step = Step(number, roster=roster, contributors=senders, idle=idle, removals=found, fines=fines)
             self._steps.append(step)
         self._rows[number] = row
 
-    def _sends_unless_down(self, peer: int) -> bool:
-        """Return whether a missing gradient means that a peer does nothing, and not that it validates or lags."""
-        traits = self.about.traits
-        may_go_down = re.search(r", (crash|leave|churn)", self.about.peers[peer]["role"])
-        return bool(may_go_down) or not (traits.is_checked or traits.has_own_models)
+    def _is_idle(self, peer: int, step: int) -> bool:
+        """Return whether a peer does nothing in a step of a protocol without a chain."""
+        row, traits = self.about.peers[peer], self.about.traits
+        if step not in self._sent:  # no gradients are recorded
+            return row["became"] in ("crash", "leave") and row["turned_step"] <= step
+        may_validate_or_lag = traits.is_checked or traits.has_own_models
+        may_go_down = bool(re.search(", (crash|leave|churn)", row["role"]))
+        return peer not in self._sent[step] and (may_go_down or not may_validate_or_lag)
 
     @property
     def newest_step(self) -> int:

@@ -1,5 +1,6 @@
 from simdfl.api import audit as audit
 from simdfl.api import load as load
+from simdfl.api import plan as plan
 from simdfl.api import simulate as simulate
 from simdfl.api import vary as vary
 from simdfl.errors import UserError as UserError

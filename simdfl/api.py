@@ -1,4 +1,4 @@
-"""The Python API: run a scenario, vary it, load or audit what was run before."""
+"""The Python API: run a scenario, vary it, plan a job, load or audit what was run before."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from simdfl.execution.cluster import Scheduler
+    from simdfl.planning.plan import Plan
     from simdfl.results.audit import Audit
     from simdfl.results.run import Run
     from simdfl.results.study import Study
@@ -189,6 +190,74 @@ def vary(
     if place is not None:
         write_sweep(place, tables)
     return Study(tables)
+
+
+def plan(
+    job: Given,
+    changes: Mapping[str, Any] | None = None,
+    *,
+    escape: float | None = None,
+    gain_eth: float | None = None,
+    hours: float | None = None,
+    budget: float | None = None,
+    device_hour: float | None = None,
+    ether: float | None = None,
+    stalling: float = 0.5,
+    folder: str | Path | None = None,
+    workers: int | None = None,
+    cores: int | None = None,
+) -> Plan:
+    """Find the best design for a verified job: its checkers, exchange, compression and overlap.
+
+    Parameters
+    ----------
+    job : str, Path or dict
+        A scenario with the job's sizes, devices and links; as for :func:`simulate`. What it states stays.
+    changes : dict, optional
+        Values by key path.
+    escape : float, optional
+        The accepted probability that an invalid gradient escapes. Without this and `gain_eth`, only the safest
+        designs fit.
+    gain_eth : float, optional
+        What one invalid gradient is worth to an attacker. A design fits if the job's stake,
+        ``contracts.deposit_wei``, makes such cheating a loss.
+    hours, budget : float, optional
+        The most time and money that the job may take.
+    device_hour, ether : float, optional
+        The prices of one peer's device for an hour and of one ETH, in any one currency.
+    stalling : float
+        The share of the rounds that attackers are assumed to stall, for the choice and for these limits.
+    folder : str or Path, optional
+        Where the trials, the table, the plot and the recommended scenario are kept. Without it, nothing is.
+    workers, cores : int, optional
+        As for :func:`vary`.
+
+    Returns
+    -------
+    plan : Plan
+
+    Raises
+    ------
+    UserError
+        For a mistake in what was given. That no design fits is an answer, and no error.
+
+    Examples
+    --------
+    >>> found = plan("my_job.yaml", escape=0.02, device_hour=2.5)  # doctest: +SKIP
+    >>> run = simulate(found.scenario)  # doctest: +SKIP
+    """
+    check_siblings()
+    start_server()
+    with held(signal.SIGINT):
+        from simdfl.planning.designs import Job
+        from simdfl.planning.goal import Goal
+        from simdfl.planning.plan import make_plan
+        from simdfl.scenario.from_python import given_tree
+        from simdfl.scenario.review import reviewing
+    goal = Goal(escape, gain_eth, hours, budget, device_hour, ether, stalling)
+    tree = given_tree(job, changes or {}, None)
+    with reviewing(tree), using_cores(cores), _progress() as console:
+        return make_plan(Job(tree), goal, None if folder is None else Path(folder), workers, console)
 
 
 def load(folder: str | Path) -> Run | Study:

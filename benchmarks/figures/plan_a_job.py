@@ -1,80 +1,67 @@
-"""The sweep ``plan_a_job``: what each design of one job costs, calm and at worst, and how sure it is.
-
-Its runs are kept as ``simdfl sweep`` keeps them, so with ``--cache sweeps`` the page is made from that folder.
-"""
+"""The plan of the manual's example: 24 peers with an H100 each train a billion parameters."""
 
 from __future__ import annotations
 
-from fractions import Fraction
 from pathlib import Path
 from typing import Any
 
 import pandas as pd
+import yaml
 from matplotlib.figure import Figure
 
-from benchmarks.figures.claim import markdown, plan
-from benchmarks.figures.cost_of_verification import runs_with_twins
-from benchmarks.figures.style import SHADES
-from contracts_model.incentives import derive_deposit
-from simdfl.units import ETHER
+import simdfl
+from benchmarks.figures.claim import markdown
+from simdfl.planning.picture import designs_figure
 
-NAME, PAGE = "plan_a_job", "run/plan-a-job"
+PAGE = "run/plan-a-job"
 TRIALS = 1
-GAIN_ETH = 10
-"""What one invalid update is taken to be worth to an attacker."""
-HOUR_S = 3600
+DEVICE_HOUR = 2.5
+JOB = """\
+name: my_job
+protocol: {steps: 200}
+peers: {count: 24, device: gpu_h100_filled, speed_spread: 0.05}
+contracts: {assumed_byzantine: 4}
+network:
+  latency: [[10, 45, 75], [45, 10, 110], [75, 110, 10]]  # ms between three continents
+  uplink_mbps: 200
+  downlink_mbps: 200
+learning:
+  nominal_parameters: 1_000_000_000
+  nominal_flops: 900_000_000_000_000  # a local step: 6 for each parameter and each of 150,000 tokens
+  batch_size: 1
+  precision: bfloat16
+  local_steps: {count: 100}
+"""
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
-    """Return a row per design, with means over seeds; `cache` is the sweep's folder, and what it lacks is run."""
-    rows = []
-    for run, ours, twin in runs_with_twins(plan(NAME, trials, seed), cache):
-        figures = ours["figures"]
-        found = Fraction(figures["detection_probability"])
-        stake_wei = derive_deposit(GAIN_ETH * ETHER, found, run.scenario.contracts.reporter_percent)
-        rows.append(
-            {
-                "design": run.varied["variants.design"],
-                "twin_step_s": twin["figures"]["step_s"],
-                "step_s": figures["step_s"],
-                "twin_job_s": twin["steps"][-1]["finished_s"],
-                "job_s": ours["steps"][-1]["finished_s"],
-                "worst_step_s": figures["worst_step_s"],
-                "escape_probability": float(1 - found),
-                "stake_eth": stake_wei / ETHER,
-                "fees_eth": figures["fees_eth"],
-            }
-        )
-    return pd.DataFrame(rows).groupby("design", sort=False).mean().reset_index()
+    """Return the plan's table; `cache` is the plan's folder."""
+    return simdfl.plan(yaml.safe_load(JOB), {"seed": seed}, device_hour=DEVICE_HOUR, folder=cache).designs
 
 
 def draw(table: pd.DataFrame) -> Figure:
-    """Return each design's calm round within its worst one."""
-    figure = Figure(figsize=(6.4, 2.4), layout="constrained")
-    axes = figure.subplots()
-    axes.barh(table["design"], table["worst_step_s"] / HOUR_S, color="lightgrey", label="bound under stalling")
-    axes.barh(table["design"], table["step_s"] / HOUR_S, color=SHADES[0], label="calm")
-    axes.invert_yaxis()
-    axes.set(xlabel="time of a round, hours")
-    figure.legend(loc="outside upper center", ncols=2, frameon=False)
-    return figure
+    """Return the plan's plot."""
+    return designs_figure(table)
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
     """Return what stands between this figure's markers in ``docs/run/plan-a-job.md``."""
-    times = ["calm round", "calm job", "worst round"]
-    headings = ["design", *times, "an invalid update escapes", "stake", "fees of the job"]
-    return {"designs": markdown(headings, [_cells(design) for design in table.to_dict("records")])}
+    headings = ["design", "round", "stalled round", "job", "cost", "escapes", "stake"]
+    rows = [_cells(design) for design in table.to_dict("records")]
+    return {"job": f"```yaml\n{JOB}```", "designs": markdown(headings, rows)}
 
 
-def _cells(design: dict[Any, Any]) -> list[str]:
-    ratio = design["step_s"] / design["twin_step_s"]
+def _cells(row: dict[Any, Any]) -> list[str]:
+    name = f"**{row['design']}**" if row["is_recommended"] else row["design"]
+    calm = f"{row['round_s']:,.0f} s"
+    if row["is_trusted"]:
+        return [name, calm, "–", f"{row['hours']:.0f} h", f"{round(row['cost'], -1):,.0f}", "100 %", "–"]
     return [
-        design["design"],
-        f"{design['step_s'] / 60:.0f} min ({ratio:.2f} × the twin's)",
-        f"{design['job_s'] / HOUR_S:.1f} h",
-        f"{design['worst_step_s'] / HOUR_S:.0f} h",
-        f"{100 * design['escape_probability']:.2g} %",
-        f"{design['stake_eth']:.3g} ETH" if design["stake_eth"] else "any",
-        f"{design['fees_eth']:.2g} ETH",
+        name,
+        calm,
+        f"{row['stalled_round_s']:,.0f} s",
+        f"{row['hours']:.0f} to {row['stalled_hours']:.0f} h",
+        f"{round(row['cost'], -1):,.0f} to {round(row['stalled_cost'], -1):,.0f}",
+        f"{100 * row['escape_probability']:.2g} %",
+        f"{row['stake_eth']:.2g} ETH" if row["stake_eth"] else "any",
     ]

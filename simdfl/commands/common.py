@@ -49,8 +49,8 @@ def add_command(commands: Any, name: str, command: Callable[..., int], what: str
     return parser
 
 
-def add_changes(parser: Parser) -> None:
-    """Add the options that change a scenario."""
+def add_overrides(parser: Parser) -> None:
+    """Add the option that changes any key of a scenario."""
     parser.add_argument(
         "--set",
         dest="overrides",
@@ -59,6 +59,11 @@ def add_changes(parser: Parser) -> None:
         default=[],
         help="change a setting, for instance chain.block_time_s=6; may be repeated",
     )
+
+
+def add_changes(parser: Parser) -> None:
+    """Add the options that change a scenario that is to be run."""
+    add_overrides(parser)
     parser.add_argument("--seed", type=int, help="root seed of all randomness in the run")
     parser.add_argument("--out", metavar="FOLDER", help="folder of the results (default: runs/<name>-<seed>)")
 

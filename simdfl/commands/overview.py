@@ -17,6 +17,7 @@ GROUPS = {
     "Simulate": {
         "run": "run a scenario and its baselines",
         "sweep": "run a scenario with many settings and seeds",
+        "plan": "find a job's best design, with its time and cost",
         "list": "show scenarios, attacks, aggregators, models and keys",
     },
     "Use the results": {

@@ -113,6 +113,38 @@ def run_jobs(
     return {key: results[key] for key in jobs}
 
 
+@contextmanager
+def job_series(
+    work: Work, *, title: str, kept: ResultCache, console: Console | None, workers: int | None, lost: Work
+) -> Iterator[Callable[[Mapping[str, Any]], dict[str, Result]]]:
+    """Yield a function that does what :func:`run_jobs` does, for batches that depend on earlier results.
+
+    All batches share one progress bar and the same worker processes, which keep what they have compiled.
+    """
+    count = _count(workers, partial(_say, console))
+    with tidying(), warm_workers(count) as pool, _bar(console, title, 0, 0) as advance:
+
+        def run_batch(jobs: Mapping[str, Any]) -> dict[str, Result]:
+            results = kept.find(jobs)
+
+            def report(key: str, result: Result, sources: Sources) -> None:
+                results[key] = kept.keep(key, result, sources)
+                advance()
+
+            def missing() -> dict[str, Any]:
+                return {key: job for key, job in jobs.items() if key not in results}
+
+            advance(more=len(missing()))
+            if is_owned_here():
+                _run_here(work, missing(), report)
+            _run_on(pool, lambda: count, work, missing(), report)
+            for key in _run_in_workers(work, missing(), report, count):  # if a job has broken the pool
+                report(key, lost(jobs[key]), {})
+            return results
+
+        yield run_batch
+
+
 def _say(console: Console | None, sentence: str) -> None:
     if console is not None and sentence:
         console.print(sentence, soft_wrap=True, highlight=False, markup=False)
@@ -237,10 +269,13 @@ def _do(work: Work, job: Any) -> tuple[Result, Sources]:
 
 
 @contextmanager
-def _bar(console: Console | None, title: str, total: int, done: int) -> Iterator[Callable[[], None]]:
-    """Yield what is called after each job; on a terminal it moves a bar, elsewhere it prints a line."""
+def _bar(console: Console | None, title: str, total: int, done: int) -> Iterator[Callable[..., None]]:
+    """Yield what is called after each job, or with the number of `more` jobs that have been added.
+
+    On a terminal it moves a bar, and elsewhere it prints a line.
+    """
     if console is None:
-        yield lambda: None
+        yield lambda more=None: None
         return
     from rich.progress import (
         BarColumn,
@@ -256,11 +291,11 @@ def _bar(console: Console | None, title: str, total: int, done: int) -> Iterator
     with Progress(*columns, *times, console=console, disable=not console.is_terminal) as bars:
         task = bars.add_task(title, total=total, completed=done)
 
-        def advance() -> None:
-            nonlocal done
-            done += 1
-            bars.update(task, completed=done)
-            if not console.is_terminal:
+        def advance(more: int | None = None) -> None:
+            nonlocal done, total
+            done, total = (done + 1, total) if more is None else (done, total + more)
+            bars.update(task, completed=done, total=total)
+            if more is None and not console.is_terminal:
                 console.print(f"{title}: {done} of {total} done", soft_wrap=True, highlight=False)
 
         yield advance

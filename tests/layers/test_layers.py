@@ -39,7 +39,7 @@ LAYERS = (
     {"results"},
     {"execution"},
     {"live"},
-    {"studies", "testing", "api", "lab", "course", "names", "catalogue"},
+    {"studies", "planning", "testing", "api", "lab", "course", "names", "catalogue"},
     {"commands", "cli"},
     {"run", "__main__"},
 )

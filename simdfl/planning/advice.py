@@ -1,0 +1,244 @@
+"""The choice among the unbeaten designs, and the table and sentences that explain it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property
+
+from simdfl.planning.designs import Job
+from simdfl.planning.estimates import HOUR_S, TRIAL_STEPS, Estimate
+from simdfl.planning.goal import Goal
+from simdfl.results.sheet import Sheet
+from simdfl.support.formatting import format_duration, listed, number, percent
+from simdfl.units import ETHER, format_wei
+
+USUAL_GAIN_ETH = 1.0
+"""Stakes are shown for this gain unless one is stated. They grow in proportion to it."""
+WORTH_TELLING = 0.05
+"""The share of the hours that a less safe design must save to be named as an alternative."""
+RECOMMENDED = "*"
+
+Limits = dict[str, Callable[[Estimate], bool]]
+"""Tests that a design must pass, by what they demand."""
+
+
+class Advice:
+    """What the planner makes of a job's unbeaten designs.
+
+    Attributes
+    ----------
+    verified : list of Estimate
+        Those that run, the safest first.
+    trusted : Estimate or None
+        The best design without verification.
+    """
+
+    def __init__(self, job: Job, goal: Goal, front: Sequence[Estimate]) -> None:
+        self.job, self.goal = job, goal
+        running = sorted((one for one in front if not one.failure), key=lambda one: one.escape)
+        self.verified = [one for one in running if not one.design.is_trusted]
+        self.trusted = next((one for one in running if one.design.is_trusted), None)
+        self._failures = [one for one in front if one.failure and not one.design.is_trusted]
+
+    # ---- the choice
+
+    @cached_property
+    def recommended(self) -> Estimate | None:
+        """The design with the fewest expected hours among those that keep all limits."""
+        return self._fastest(_keeping(self._on_safety | self._on_price, self.verified))
+
+    @property
+    def shown(self) -> list[Estimate]:
+        """The rows of the table."""
+        return [*self.verified, *([self.trusted] if self.trusted else [])]
+
+    def hours(self, one: Estimate) -> float:
+        """Return a design's hours under the assumed stalling."""
+        return self.goal.expected(*one.hours)
+
+    def cost(self, one: Estimate) -> float:
+        """Return its cost in the same case."""
+        return self.goal.expected(*one.cost(self.job, self.goal))
+
+    def stake_wei(self, one: Estimate) -> int | None:
+        """Return the stake that deters cheating in a design; None if none does."""
+        return self.job.stake_wei(one.escape, self._gain_eth)
+
+    @property
+    def _gain_eth(self) -> float:
+        return USUAL_GAIN_ETH if self.goal.gain_eth is None else self.goal.gain_eth
+
+    @cached_property
+    def _on_safety(self) -> Limits:
+        goal, limits = self.goal, Limits()
+        if not goal.accepts_risk:
+            safest = min((one.escape for one in self.verified), default=0.0)
+            demand = (
+                "is as safe as this job can be" if safest else "keeps every invalid gradient out of the model"
+            )
+            limits[demand] = lambda one: one.escape == safest
+        if (escape := goal.escape) is not None:
+            limits[f"lets at most {_risk(escape)} of invalid gradients escape"] = lambda one: one.escape <= escape
+        if (gain_eth := goal.gain_eth) is not None:
+            stake = format_wei(self.job.scenario.contracts.deposit_wei)
+            demand = f"makes cheating for {gain_eth:g} ETH a loss at the stake of {stake} (contracts.deposit_wei)"
+            limits[demand] = lambda one: self.job.deters(one.escape, gain_eth)
+        return limits
+
+    @cached_property
+    def _on_price(self) -> Limits:
+        goal, limits = self.goal, Limits()
+        if (hours := goal.hours) is not None:
+            limits[f"ends within {hours:g} h"] = lambda one: self.hours(one) <= hours
+        if (budget := goal.budget) is not None:
+            limits[f"costs at most {number(budget)}"] = lambda one: self.cost(one) <= budget
+        if any(math.isinf(self.hours(one)) for one in self.verified):
+            limits["ends under attack"] = lambda one: math.isfinite(self.hours(one))
+        return limits
+
+    def _fastest(self, designs: Sequence[Estimate]) -> Estimate | None:
+        return min(designs, key=lambda one: one.handicap * self.hours(one), default=None)
+
+    # ---- the table
+
+    @property
+    def about(self) -> str:
+        """The job in a few words."""
+        steps = self.job.scenario.protocol.steps
+        return f"{self.job.peers} peers, of which {self.job.byzantine} may be Byzantine; {steps:,} rounds"
+
+    @property
+    def sheet(self) -> Sheet:
+        """The unbeaten designs, and the best trusted one."""
+        money = "cost" if self.goal.has_prices else "fees"
+        headings = ("design", "round", "stalled round", "job", money, "escapes", "stake")
+        note = (
+            f"{RECOMMENDED} recommended. "
+            * bool(self.recommended)
+            + "A range goes from a calm job to one under the slowest attack found. An invalid gradient escapes "
+            f"with this probability, and the stake makes one that is worth {self._gain_eth:g} ETH a loss."
+        )
+        numeric = (False, *[True] * (len(headings) - 1))
+        return Sheet("designs", "Unbeaten designs", headings, list(map(self._cells, self.shown)), numeric, note)
+
+    def _cells(self, one: Estimate) -> tuple[str, ...]:
+        mark = f" {RECOMMENDED}" if one is self.recommended else ""
+        stalled = f"{_duration(one.stalled_round_s)} ({one.attack})" if one.attack else _duration(one.round_s)
+        has_prices = self.goal.has_prices
+        stake_wei = self.stake_wei(one)
+        return (
+            one.design.name + mark,
+            _duration(one.round_s),
+            "–" if one.design.is_trusted else stalled,
+            f"{_range(*one.hours)} h",
+            _range(*one.cost(self.job, self.goal)) if has_prices else f"{one.fees_eth:.2g} ETH",
+            _risk(one.escape),
+            "–" if stake_wei is None else _ether(stake_wei) if stake_wei else "any",
+        )
+
+    # ---- the sentences
+
+    @property
+    def sentences(self) -> list[str]:
+        """The recommendation with its reasons, or what stands in its way."""
+        if not self.verified:
+            first = self._failures[0]
+            return [f"No design runs. With {first.design.name}: {first.failure.rstrip('.')}."]
+        chosen = self.recommended
+        return [*(self._reasons(chosen) if chosen else self._obstacles()), *self._limits_of_trials()]
+
+    def _reasons(self, chosen: Estimate) -> Iterator[str]:
+        design, steps = chosen.design, self.job.scenario.protocol.steps
+        yield f"Use {design.name}. It is the fastest design that {listed(self._on_safety | self._on_price)}."
+        yield f"It {self._price(chosen)}{self._assuming}. {self._bottleneck(chosen)}"
+        if design.rounds != steps:
+            yield f"That allows for {design.rounds:,} rounds in place of {steps:,}, as overlap learns slower."
+        if self.trusted:
+            ratio = chosen.hours[0] / self.trusted.hours[0]
+            yield f"Without attackers, it takes {ratio:.2f} times as long as the best trusted design."
+        enough_h = (1 - WORTH_TELLING) * self.hours(chosen)
+        yield from self._alternative([one for one in self.verified if self.hours(one) < enough_h])
+
+    def _obstacles(self) -> Iterator[str]:
+        """Name the limits that no design keeps, and what comes nearest."""
+        safe = _keeping(self._on_safety, self.verified)
+        if (nearest := self._fastest(safe)) is None:
+            safest = self.verified[0]
+            stake_wei = self.stake_wei(safest)
+            stake = "" if stake_wei is None else f", and needs a stake of {_ether(stake_wei)}"
+            yield f"No design {listed(self._on_safety)}."
+            yield f"The safest, {safest.design.name}, lets {_risk(safest.escape)} escape{stake}."
+            yield self._why_unsafe
+            return
+        missed = listed(demand for demand, test in self._on_price.items() if not test(nearest))
+        yield f"No design that {listed(self._on_safety)} also {missed}{self._assuming}."
+        yield f"The nearest, {nearest.design.name}, {self._price(nearest)}. {self._bottleneck(nearest)}"
+        yield from self._alternative(_keeping(self._on_price, self.verified))
+        if self.trusted and not _keeping(self._on_price, [self.trusted]):
+            yield f"Even the best trusted design {self._price(self.trusted)}."
+
+    def _alternative(self, faster: Sequence[Estimate]) -> Iterator[str]:
+        """Name the safest of some faster designs."""
+        for one in faster[:1]:
+            yield f"If {_risk(one.escape)} of invalid gradients may escape, {one.design.name} {self._price(one)}."
+
+    @property
+    def _why_unsafe(self) -> str:
+        if any(one.design.checkers for one in self.verified):
+            return "Leave protocol.checks out, so that the planner may choose more checkers."
+        return (
+            "Checkers would be safer, but need public data, equal bits on all devices, and no stated validators."
+        )
+
+    @property
+    def _assuming(self) -> str:
+        return f" if attackers stall {100 * self.goal.stalling:g} % of the rounds" if self.goal.stalling else ""
+
+    def _price(self, one: Estimate) -> str:
+        cost = f" and costs {number(self.cost(one))}" if self.goal.has_prices else ""
+        return f"takes {_duration(HOUR_S * self.hours(one))}{cost}"
+
+    def _bottleneck(self, one: Estimate) -> str:
+        what, seconds = max(one.parts_s.items(), key=lambda part: part[1])
+        return f"{what} takes {percent(min(1, seconds / one.round_s), 0)} of its round."
+
+    def _limits_of_trials(self) -> Iterator[str]:
+        design = (self.recommended or self.verified[0]).design
+        concessions = [
+            name
+            for name, is_made in {"compression": design.lossiness, "overlap": design.overlap}.items()
+            if is_made
+        ]
+        if concessions and self.job.scenario.learning.nominal_parameters:
+            yield f"The small stand-in cannot tell what {listed(concessions)} will cost your model in quality."
+        elif concessions:
+            yield f"Run this scenario beside your own to see what {listed(concessions)} will cost in quality."
+        scenario = self.job.scenario
+        if scenario.faults or scenario.turns or scenario.membership or scenario.network.schedule:
+            yield f"Only the first {min(TRIAL_STEPS.values())} rounds count, and no later faults or changes."
+
+
+def _keeping(limits: Limits, designs: Sequence[Estimate]) -> list[Estimate]:
+    return [one for one in designs if all(test(one) for test in limits.values())]
+
+
+def _duration(seconds: float) -> str:
+    return "for ever" if math.isinf(seconds) else format_duration(seconds)
+
+
+def _range(calm: float, stalled: float) -> str:
+    """Return two numbers, or one if they look the same.
+
+    >>> _range(8.0, 12.34), _range(8.0, 8.001), _range(8.0, math.inf)
+    ('8.00–12.3', '8.00', '8.00–∞')
+    """
+    return "–".join(dict.fromkeys("∞" if math.isinf(end) else number(end) for end in (calm, stalled)))
+
+
+def _ether(amount_wei: int) -> str:
+    return f"{number(amount_wei / ETHER)} ETH"
+
+
+def _risk(probability: float) -> str:
+    return f"{100 * probability:.3g} %"

@@ -1,0 +1,129 @@
+"""From a few simulated rounds of a design, calm and under attack, to the hours and money of the whole job."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from simdfl.execution.sweep import Done
+from simdfl.planning.designs import Changes, Design, Job
+from simdfl.planning.goal import Goal
+from simdfl.scenario import Scenario
+from simdfl.scenario.twin import unverified_twin
+
+CALM = "calm"
+TRIAL_STEPS = {CALM: 4, "flood": 4, "pump": 11}
+"""The trials of a design in their order: without attackers, and under the strongest strategies of ``staller``
+among equal and among unequal peers. A trial's first step is not measured, and a cycle of ``pump`` has ten."""
+PARTS = {"compute_s": "Computing", "traffic_s": "Sending", "chain_s": "Waiting for blocks"}
+HOUR_S = 3600
+HANDICAP = 0.01
+"""The share of its time that a design must save for each concession: a step of compression, overlap, and an
+uncertain guarantee. So the planner gives up nothing for a gain that is within the error of its estimates."""
+
+
+def trials_of(design: Design) -> tuple[str, ...]:
+    """Return the trials that a design needs; a trusted one has no attackers."""
+    return (CALM,) if design.is_trusted else tuple(TRIAL_STEPS)
+
+
+def trial_scenario(job: Job, design: Design, changes: Changes, trial: str) -> Scenario:
+    """Return the first rounds of a design, with the trial's attackers in place of the job's."""
+    stallers = {"name": "staller", "count": job.byzantine, "params": {"strategy": trial}}
+    shortened = {
+        "protocol.steps": TRIAL_STEPS[trial],
+        "adversaries": [] if trial == CALM or not job.byzantine else [stallers],
+        "turns": [],
+        "membership": [],
+        "baselines": {},
+        "beacon.group": "ideal",  # the same bytes and durations, quickly computed
+        "output.audit": False,
+    }
+    scenario = job.scenario_with({**changes, **shortened})
+    return unverified_twin(scenario) if design.is_trusted else scenario
+
+
+@dataclass(frozen=True)
+class Estimate:
+    """What a design takes. Where a trial is still to be run, a figure is a lower bound.
+
+    Parameters
+    ----------
+    round_s, stalled_round_s : float
+        Time for each applied update, calm and under the slowest attack; infinite if the job gives up.
+    attack : str
+        The strategy of that attack; empty if none slows the job.
+    worst_round_s : float
+        The run's bound on any attack, ``worst_step_s``.
+    escape : float
+        The highest probability, in any trial, that an invalid gradient stays in the model.
+    parts_s : dict
+        How long a calm round computes, sends and waits for blocks.
+    failure : str
+        Why the calm trial has not completed; empty if it has.
+    """
+
+    design: Design
+    round_s: float = 0.0
+    stalled_round_s: float = 0.0
+    attack: str = ""
+    worst_round_s: float = math.nan
+    setup_s: float = 0.0
+    fees_eth: float = 0.0
+    escape: float = 0.0
+    parts_s: Mapping[str, float] = field(default_factory=dict)
+    failure: str = ""
+
+    @property
+    def hours(self) -> tuple[float, float]:
+        """The whole job's, calm and stalled."""
+        calm_s, stalled_s = self.design.rounds * self.round_s, self.design.rounds * self.stalled_round_s
+        return (self.setup_s + calm_s) / HOUR_S, (self.setup_s + stalled_s) / HOUR_S
+
+    def cost(self, job: Job, goal: Goal) -> tuple[float, float]:
+        """Return the rent of all devices and the fees, calm and stalled, as far as they have a price."""
+        hourly, fees = job.peers * (goal.device_hour or 0), self.fees_eth * (goal.ether or 0)
+        calm, stalled = (fees + (hourly * hours if hourly else 0) for hours in self.hours)
+        return calm, stalled
+
+    @property
+    def handicap(self) -> float:
+        """The factor on its time and cost when it is compared with another design."""
+        return 1 + HANDICAP * (self.design.lossiness + self.design.overlap + (self.escape > 0))
+
+
+def estimate(design: Design, trials: Mapping[str, Done]) -> Estimate:
+    """Return what follows from the finished trials of a design, the calm one among them."""
+    calm = trials[CALM]
+    round_s = _round_s(calm)
+    if math.isinf(round_s):
+        failure = calm["reason"] or "it applies no update"
+        return Estimate(design, math.inf, math.inf, escape=1.0, failure=failure)
+    slowest = max(trials, key=lambda trial: _round_s(trials[trial]))
+    escapes = (done["figures"].get("escape_probability") or 0.0 for done in trials.values())
+    return Estimate(
+        design,
+        round_s,
+        _round_s(trials[slowest]),
+        attack="" if slowest == CALM else slowest,
+        worst_round_s=calm["figures"]["worst_step_s"] or math.nan,
+        setup_s=max(0.0, calm["steps"][0]["finished_s"] - round_s),
+        fees_eth=_fees_eth(calm, design.rounds),
+        escape=max(float(design.escape), *escapes),
+        parts_s={words: calm["figures"][figure] or 0.0 for figure, words in PARTS.items()},
+    )
+
+
+def _round_s(done: Done) -> float:
+    return (done["outcome"] == "completed" and done["figures"]["update_s"]) or math.inf
+
+
+def _fees_eth(calm: Done, rounds: int) -> float:
+    """Return the trial's fees, with set-up and closing, and those of the rounds that it lacks."""
+    figures, steps = calm["figures"], calm["steps"]
+    if not figures["fees_eth"]:
+        return 0.0
+    round_gas = (steps[-1]["gas"] - steps[0]["gas"]) / (len(steps) - 1)
+    trial_gas = figures["gas"] * figures["steps"]
+    return float(figures["fees_eth"] * (1 + (rounds - len(steps)) * round_gas / trial_gas))

@@ -1,0 +1,170 @@
+"""A job's plan as an object: it shows itself, holds its table and its scenario, and draws."""
+
+from __future__ import annotations
+
+import math
+import os
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pandas as pd
+
+from simdfl.errors import WrongPlace, cannot_write
+from simdfl.execution.jobs import job_series
+from simdfl.execution.result_cache import ResultCache
+from simdfl.execution.sweep import KILLED, failure, run_one
+from simdfl.inputs.named_files import NamedFile, map_texts
+from simdfl.learning.datasets import download_dataset
+from simdfl.planning.advice import Advice
+from simdfl.planning.designs import Job
+from simdfl.planning.estimates import Estimate
+from simdfl.planning.goal import Goal
+from simdfl.planning.search import Search
+from simdfl.results.storage.spreadsheets import csv_bytes
+from simdfl.results.text.html import render
+from simdfl.results.text.summary import print_sheet, screen_text
+from simdfl.scenario import Scenario
+from simdfl.scenario.load import SCHEMA_LINE
+from simdfl.scenario.parsing.yaml_text import dump
+from simdfl.scenario.private_data import has_private_data
+from simdfl.simulation.idle_settings import refuse_idle
+from simdfl.support.folders import write_whole
+from simdfl.units import ETHER
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from rich.console import Console
+
+TRIALS, SCENARIO, TABLE, PLOT = "trials.sqlite", "recommended.yaml", "designs.csv", "designs.png"
+"""The files of a plan's folder."""
+
+
+class Plan:
+    """The designs of a job that no other beats, and the one to use; :func:`simdfl.plan` returns it.
+
+    Attributes
+    ----------
+    designs : DataFrame
+        One row for each of these designs, the safest first, and one for the best trusted design.
+    recommended : str or None
+        The name of the design to use; None if none keeps the limits.
+    scenario : dict or None
+        The job with that design, for :func:`simdfl.simulate`.
+    advice : list of str
+        Why this design, or what stands in the way of one.
+    """
+
+    def __init__(self, advice: Advice, scenario: dict[str, Any] | None) -> None:
+        self._advice = advice
+        self.designs: pd.DataFrame = pd.DataFrame([_row(advice, one) for one in advice.shown])
+        self.recommended: str | None = advice.recommended.design.name if advice.recommended else None
+        self.scenario: dict[str, Any] | None = scenario
+        self.advice: list[str] = advice.sentences
+
+    def __repr__(self) -> str:
+        return screen_text(partial(print_plan, plan=self))
+
+    def _repr_html_(self) -> str:
+        name, about = self._advice.job.scenario.name, self._advice.about
+        return render("cell.html.j2", name=name, about=about, sheets=[self._advice.sheet], sentences=self.advice)
+
+    def plot(self, ax: Axes | None = None) -> Axes:
+        """Draw each design's hours, calm and under the slowest attack found, on `ax` or in a new figure."""
+        from simdfl.planning.picture import draw_designs
+
+        return draw_designs(self.designs, ax)
+
+
+def _row(advice: Advice, one: Estimate) -> dict[str, Any]:
+    design, stake_wei = one.design, advice.stake_wei(one)
+    cost = one.cost(advice.job, advice.goal) if advice.goal.has_prices else (math.nan, math.nan)
+    return {
+        "design": design.name,
+        "is_recommended": one is advice.recommended,
+        "is_trusted": design.is_trusted,
+        "rounds": design.rounds,
+        "round_s": one.round_s,
+        "stalled_round_s": one.stalled_round_s,
+        "attack": one.attack,
+        "worst_round_s": one.worst_round_s,
+        "hours": one.hours[0],
+        "stalled_hours": one.hours[1],
+        "cost": cost[0],
+        "stalled_cost": cost[1],
+        "fees_eth": one.fees_eth,
+        "escape_probability": one.escape,
+        "stake_eth": math.nan if stake_wei is None else stake_wei / ETHER,
+    }
+
+
+def print_plan(console: Console, plan: Plan) -> None:
+    """Print the table and the advice."""
+    advice = plan._advice
+    say = partial(console.print, highlight=False, markup=False)
+    say(f"{advice.job.scenario.name}: {advice.about}\n")
+    if advice.shown:
+        print_sheet(console, advice.sheet)
+    for sentence in plan.advice:
+        say(sentence)
+
+
+def make_plan(job: Job, goal: Goal, folder: Path | None, workers: int | None, console: Console | None) -> Plan:
+    """Search a job's designs. A folder keeps the trials, which hold for any goal, and gets the plan's files.
+
+    Raises
+    ------
+    UserError
+        If the job states something that cannot act, or the folder holds something else.
+    """
+    refuse_idle([job.scenario])
+    if folder is not None:
+        _check_folder(folder)
+    download_dataset(job.scenario.learning.dataset.name)
+    work = partial(run_one, is_private=has_private_data([job.scenario]))
+    with (
+        ResultCache(None if folder is None else folder / TRIALS) as kept,
+        job_series(work, title="trials", kept=kept, console=console, workers=workers, lost=_killed) as simulate,
+    ):
+        search = Search(job, goal, simulate)
+        advice = Advice(job, goal, search.front())
+    scenario = None
+    if chosen := advice.recommended:
+        changes = {**search.candidates[chosen.design], "protocol.steps": chosen.design.rounds}
+        scenario = job.changed(changes).value
+    plan = Plan(advice, scenario)
+    if folder is not None:
+        _write(plan, folder)
+    return plan
+
+
+def _killed(scenario: Scenario) -> dict[str, Any]:
+    return failure(scenario.protocol.name, KILLED)
+
+
+def _check_folder(folder: Path) -> None:
+    if folder.exists() and not (folder.is_dir() and ((folder / TRIALS).is_file() or not any(folder.iterdir()))):
+        raise WrongPlace(f"{folder}: is in use and holds no plan; choose another folder")
+
+
+def _write(plan: Plan, folder: Path) -> None:
+    """Replace the files of the folder's former plan."""
+    from simdfl.planning.picture import designs_png
+
+    def from_folder(text: str) -> str:
+        return os.path.relpath(text.path, folder.resolve()) if isinstance(text, NamedFile) and text.path else text
+
+    files = {}
+    if not plan.designs.empty:
+        files = {TABLE: csv_bytes(plan.designs), PLOT: designs_png(plan.designs)}
+    if plan.scenario is not None:
+        remark = f"# {plan.recommended}. The next plan in this folder replaces this file, so edit a copy.\n"
+        files[SCENARIO] = (SCHEMA_LINE + remark + dump(map_texts(plan.scenario, from_folder))).encode()
+    try:
+        for name in (TABLE, PLOT, SCENARIO):
+            if name in files:
+                write_whole(folder / name, files[name])
+            else:
+                (folder / name).unlink(missing_ok=True)
+    except OSError as error:
+        raise cannot_write(folder, error) from error

@@ -1,0 +1,76 @@
+"""Jobs whose trials follow from a formula, so that the planner's search can be compared with arithmetic."""
+
+from dataclasses import dataclass, field
+
+from simdfl.planning.advice import Advice
+from simdfl.planning.designs import Job
+from simdfl.planning.goal import Goal
+from simdfl.planning.search import Search
+from simdfl.scenario.contract_terms import count_checkers
+from simdfl.scenario.from_python import given_tree
+
+JOB = {
+    "name": "made_up",
+    "protocol": {"steps": 1000},
+    "peers": {"count": 13},
+    "contracts": {"assumed_byzantine": 3},
+    "learning": {"nominal_parameters": 10**8},
+}
+BITS = {"none": 32, "int8": 8, "stochastic": 3}
+SETUP_S, ROUND_GAS, FIXED_GAS, GAS_ETH = 90.0, 1e6, 5e6, 1e-9
+
+
+@dataclass
+class Formula:
+    """Rounds that compute a gradient in `gradient_s`, and send a bit of each value in `bit_s`."""
+
+    gradient_s: float = 10.0
+    bit_s: float = 4.0
+    flood: float = 2.0
+    stops: bool = False
+    asked: list = field(default_factory=list)
+
+    def round_s(self, checkers, is_partitioned, bits, overlap, attack=None):
+        whole_s = bits * self.bit_s
+        exchange_s = 0.15 * (bits + 32) * self.bit_s if is_partitioned else whole_s
+        if attack:
+            exchange_s = (self.flood if attack == "flood" else 1.2) * (whole_s + is_partitioned * exchange_s)
+        if overlap:
+            return max((checkers + 1) * self.gradient_s, exchange_s)
+        return self.gradient_s + max(checkers * self.gradient_s, exchange_s)
+
+    def __call__(self, scenarios):
+        self.asked += scenarios.values()
+        return {key: self.done(scenario) for key, scenario in scenarios.items()}
+
+    def done(self, scenario):
+        protocol, is_verified = scenario.protocol, scenario.protocol.name == "verified"
+        attack = scenario.adversaries[0].params["strategy"] if scenario.adversaries else None
+        if attack and self.stops:
+            return {"outcome": "aborted", "reason": "too few peers came back in time", "figures": {}, "steps": []}
+        checkers = count_checkers(scenario, 13, 3) if is_verified else 0
+        bits = BITS[scenario.learning.compression.name] / (1 if is_verified else 6)
+        round_s = self.round_s(checkers, protocol.exchange == "partitioned", bits, protocol.overlap, attack)
+        gas = (FIXED_GAS + protocol.steps * ROUND_GAS) * is_verified
+        figures = {
+            "update_s": round_s,
+            "worst_step_s": None,
+            "steps": protocol.steps,
+            "gas": gas / protocol.steps,
+        }
+        figures |= {"fees_eth": gas * GAS_ETH, "compute_s": (checkers + 1) * self.gradient_s}
+        figures |= {"traffic_s": bits * self.bit_s, "chain_s": 0.0}
+        steps = [
+            {"finished_s": SETUP_S + step * round_s, "gas": FIXED_GAS / 2 + step * ROUND_GAS}
+            for step in range(1, protocol.steps + 1)
+        ]
+        return {"outcome": "completed", "reason": "", "figures": figures, "steps": steps}
+
+
+def job_of(changes=None):
+    return Job(given_tree(JOB, changes or {}, None))
+
+
+def advise(formula=None, changes=None, **goal):
+    job, goal = job_of(changes), Goal(**goal)
+    return Advice(job, goal, Search(job, goal, formula or Formula()).front())

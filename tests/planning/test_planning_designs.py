@@ -1,0 +1,79 @@
+"""Which designs a job can have, and which goals and jobs are refused."""
+
+from fractions import Fraction
+from math import comb
+
+import pytest
+
+from simdfl.errors import UserError
+from simdfl.planning.goal import Goal
+from tests.planning.made_up import job_of
+
+
+def designs(changes=None, **goal):
+    return list(job_of(changes).designs(Goal(**goal)))
+
+
+def test_checkers_double_up_to_certainty_and_escape_as_the_urn_says():
+    found = {one.checkers: one.escape for one in designs({"peers.count": 40, "contracts.assumed_byzantine": 12})}
+    assert found.keys() == {0, 1, 2, 4, 8, 12}
+    assert all(found[k] == Fraction(comb(11, k), comb(39, k)) for k in (1, 2, 4, 8, 12))
+
+
+def test_the_fewest_checkers_that_a_goal_accepts_are_tried():
+    """Four checkers let 0.40 % escape, five 0.080 %, and six 0.014 %."""
+    large = {"peers.count": 40, "contracts.assumed_byzantine": 12, "protocol.overlap": False}
+    assert {one.checkers for one in designs(large, escape=0.001)} == {0, 1, 2, 4, 5, 6, 8, 12}
+
+
+def test_what_a_job_states_is_not_varied():
+    stated = {"protocol": {"checks": 2, "exchange": "whole", "overlap": True}, "learning.compression": "float16"}
+    [only] = designs(stated)
+    assert (only.name, only.rounds) == ("2 checkers, float16, overlap", 1000)
+
+
+def test_overlap_needs_checkers_and_more_rounds_and_cannot_pay_with_local_steps():
+    overlapping = [one for one in designs() if one.overlap]
+    assert {(bool(one.checkers), one.rounds) for one in overlapping} == {(True, 1100)}
+    assert not any(one.overlap for one in designs({"learning.local_steps.count": 10}))
+
+
+def test_private_data_leave_as_many_validators_as_the_attackers_allow():
+    """With evidence, 4b + m must stay below the 20 peers."""
+    found = designs({"learning.privacy.data": "private", "peers.count": 20})
+    assert {(one.checkers, one.validators) for one in found} == {(0, 2), (0, 4), (0, 7)}
+
+
+def test_validators_are_no_design_where_they_would_lower_the_tolerance():
+    assert not any(one.validators for one in designs({"contracts.assumed_byzantine": None}))
+
+
+@pytest.mark.parametrize(
+    ("changes", "words"),
+    [
+        ({"contracts.assumed_byzantine": 5}, "13 peers tolerate at most 4; assume fewer, or use 16 peers"),
+        ({"protocol.name": "all_reduce"}, "protocol.name: the planner designs a job of the protocol verified"),
+    ],
+)
+def test_a_job_without_any_design_is_refused_with_the_cure(changes, words):
+    with pytest.raises(UserError, match=words):
+        job_of(changes)
+
+
+@pytest.mark.parametrize(
+    "goal",
+    [
+        {"escape": 5},
+        {"hours": -1},
+        {"ether": float("nan")},
+        {"gain_eth": float("inf")},
+        {"budget": 100},
+        {"stalling": None},
+        {"device_hour": "2"},
+        {"escape": True},
+    ],
+    ids=str,
+)
+def test_a_wrong_goal_is_refused_by_its_name(goal):
+    with pytest.raises(UserError, match=f"^{next(iter(goal))}: "):
+        Goal(**goal)

@@ -80,6 +80,7 @@ def simulate_rounds(exchange: Exchange) -> float:
     """Return the simulated median of the rounds but the first, seconds."""
     keys = {key: getattr(exchange, key) for key in ("transport", "loss", "socket_buffer_mb", "connections")}
     keys |= dict.fromkeys(("uplink_mbps", "downlink_mbps"), exchange.mbps * PAYLOAD_SHARE)
+    keys["host"] = {"name": "ideal"}  # the measured peers wrote ready bytes to their sockets
     section = NetworkSection(latency_ms=exchange.round_trip_ms / 2, access_latency_ms=0, jitter=0, **keys)
     n, env, rng, ends_s = exchange.n_peers, Environment(), Rng(1), [0.0] * ROUNDS
     network = Network(env, nx.complete_graph(n), draw_conditions(section, n, rng), rng, 0.0)

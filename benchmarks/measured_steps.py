@@ -75,6 +75,7 @@ def _lines(cell: Cell, fidelity: str) -> dict[str, object]:
         "loss": cell.loss,
         "transport": cell.transport,
         "fidelity": fidelity,
+        "host": {"name": "ideal"},  # the measured peers wrote ready bytes to their sockets
     }
 
 

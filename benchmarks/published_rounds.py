@@ -63,6 +63,7 @@ def simulate_exchange(published: PublishedRound, is_tuned: bool = False) -> floa
         "uplink_mbps": published.up_mbps,
         "downlink_mbps": published.down_mbps,
         "jitter": 0,
+        "host": {"name": "ideal"},  # no source describes its software's cost
         **(TUNED if is_tuned else {}),
     }
     if known_traits(published.protocol).has_server:

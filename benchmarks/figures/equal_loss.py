@@ -69,6 +69,7 @@ def plan_run(point: Point) -> Scenario:
     changes = {
         "adversaries": "[]",
         "beacon.paired": "true",
+        "network.host": "ideal",
         "peers.count": 8,
         "protocol.validators": 1,
         "protocol.steps": ROUNDS[point.method],

@@ -31,6 +31,7 @@ STAND_IN = {
     "learning.model": {"name": "logistic", "params": {}},
     "learning.evaluate_every": 10_000,
     "output.audit": False,
+    "network.host": "ideal",
     "adversaries": [],
 }
 FIGURES = ("update_s", "worst_step_s", "left_out_share", "honest_banned", "invalid_gradients_kept")

@@ -3,6 +3,7 @@ name: blocks
 description: The block time, and the number of confirmations that peers wait for.
 base: ../assurance.yaml
 set:
+  network.host: ideal  # links alone, so that a cell can be calculated by hand
   protocol.steps: 4
 grid:
   chain.block_time_s: [0.5, 2, 6, 12]

@@ -8,6 +8,7 @@ base: ../open_training.yaml
 seeds: 1
 
 set:
+  network.host: ideal  # links alone, so that a cell can be calculated by hand
   protocol.steps: 12
   protocol.rollback_steps: 0  # rollbacks cost nothing until somebody is banned
   adversaries: []
@@ -32,6 +33,8 @@ variants:
     one link of 10 Mbit/s: {peers.table: {peer: [0], uplink_mbps: [10], downlink_mbps: [10]}}
     one device 100 times slower: {peers.table: {peer: [0], speed: [0.01]}}
     links of 1 Gbit/s: {network.uplink_mbps: 1000, network.downlink_mbps: 1000}
+    default hosts: {network.host: live}
+    default hosts, links of 1 Gbit/s: {network.host: live, network.uplink_mbps: 1000, network.downlink_mbps: 1000}
     1 % packet loss: {network.loss: 0.01}
     5 % packet loss: {network.loss: 0.05}
     blocks of 12 s: {chain.block_time_s: 12}

@@ -8,6 +8,7 @@ base: ../cross_silo.yaml
 seeds: 1
 
 set:
+  network.host: ideal  # links alone, so that a cell can be calculated by hand
   protocol.steps: 60
   output.target_accuracy: 0.9
   network.fidelity: kernel

@@ -3,6 +3,7 @@ name: lines
 description: The bandwidth of every peer's access link.
 base: ../assurance.yaml
 set:
+  network.host: ideal  # links alone, so that a cell can be calculated by hand
   protocol.steps: 4
   learning.nominal_flops: 6.336e16 # for every size of the model, so that a step takes equally long
 grid:

@@ -6,6 +6,8 @@ description: >-
 base: ../cross_silo.yaml
 seeds: 3
 
+set:
+  network.host: ideal  # links alone
 one_at_a_time:
   # Of every access link, the server's too; a message crosses two.
   latency:

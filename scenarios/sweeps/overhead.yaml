@@ -3,6 +3,8 @@ name: overhead
 description: Time, machine-hours, bytes and fees until a target accuracy, with canaries, attackers and slower links.
 base: ../cross_silo.yaml
 seeds: 3
+set:
+  network.host: ideal  # links alone
 one_at_a_time:
   canaries:
     in 2 % of the updates: {protocol.canary_permille: 20}

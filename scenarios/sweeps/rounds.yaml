@@ -5,6 +5,7 @@ description: >-
   wait until its blocks are final. Each step takes 20 s.
 base: ../assurance.yaml
 set:
+  network.host: ideal  # links alone, so that a cell can be calculated by hand
   protocol.steps: 4
   learning.nominal_flops: 6.336e16 # for every size of the model, so that a step takes equally long
 grid:

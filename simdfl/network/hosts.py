@@ -1,7 +1,7 @@
 """The time that hosts take to handle messages: serialising, copying, signing, and starting an exchange.
 
 A copy is charged once, at its sender, for the work at both ends. In an exchange every host sends about as much as
-it receives, so each pays its own total, and the simulation needs one timer for all copies of a message.
+it receives, so each pays its own total, and the simulation needs one timer for all of its copies.
 
 The cost is that of the training software. It falls on updates and models of any size, and on other bulk messages
 between peers, such as evidence. The traffic of chain and beacon, control messages and relaying are free.
@@ -11,9 +11,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from math import inf
+from typing import NamedTuple
 
 from simpy.events import Event
 
@@ -57,7 +58,7 @@ class HostProfile:
 IDEAL = HostProfile()
 HOSTS = {
     "ideal": IDEAL,
-    "live": HostProfile(3e9, 0.0003),  # by benchmarks/live_host.py
+    "live": HostProfile(1.4e9, 0.00013),  # by benchmarks/live_host.py
     "hivemind": HostProfile(1.17e9, 2.28),  # by benchmarks/hivemind_rounds.py
 }
 
@@ -68,68 +69,77 @@ def is_handled(message: Message) -> bool:
     return message.traffic == Traffic.GRADIENT or (message.traffic == Traffic.CONTROL and is_bulk)
 
 
-@dataclass(slots=True, eq=False)
-class _Batch:
-    """The copies of one message, and for how long they would still occupy an idle host."""
-
+class _Outgoing(NamedTuple):
     message: Message
     targets: Collection[int]
     release: Callable[[], object]
-    work_s: float
+
+
+@dataclass(slots=True, eq=False)
+class _Exchange:
+    """The messages of a topic that were sent at one instant, and for how long they would occupy an idle host."""
+
+    sent_s: float
+    work_s: float = 0.0
+    outgoing: list[_Outgoing] = field(default_factory=list)
+
+    def messages_to(self, target: int) -> list[Message]:
+        return [one.message for one in self.outgoing if target in one.targets]
 
 
 class Host:
     """One host's queues of outgoing messages.
 
-    Messages of one topic queue, and topics share the host equally. So a checkpoint that an attacker has requested
-    slows a gradient down, but cannot hold it back.
+    The messages of a topic that are sent at one instant form an exchange, and leave together. Exchanges of one
+    topic queue, and topics share the host equally. So a checkpoint that an attacker has requested slows a
+    gradient down, but cannot hold it back.
     """
 
     def __init__(self, env: Environment, profile: HostProfile) -> None:
         self._env = env
         self._profile = profile
-        self._queues: dict[str, deque[_Batch]] = {}
-        self._starting: deque[tuple[float, _Batch]] = deque()
-        """The messages that wait out the fixed time, and until when."""
+        self._queues: dict[str, deque[_Exchange]] = {}
+        self._starting: deque[tuple[float, _Exchange]] = deque()
+        """The exchanges that wait out the fixed time, and until when."""
         self._counted_s = 0.0
         self._timer: Event | None = None
 
     def handle(self, message: Message, targets: Collection[int], release: Callable[[], object]) -> None:
         """Call ``release()`` when the copies of a message for all `targets` are ready to leave."""
         self._catch_up()
-        work_s = 8.0 * message.size_bytes * len(targets) / self._profile.rate_bps
-        self._queues.setdefault(message.topic, deque()).append(_Batch(message, targets, release, work_s))
+        queue = self._queues.setdefault(message.topic, deque())
+        if not queue or queue[-1].sent_s != self._env.now:
+            queue.append(_Exchange(self._env.now))
+        queue[-1].outgoing.append(_Outgoing(message, targets, release))
+        queue[-1].work_s += 8.0 * message.size_bytes * len(targets) / self._profile.rate_bps
         self._plan()
 
     def pending(self, target: int) -> Iterator[tuple[Message, float]]:
         """Yield the messages for a target that have not left, and the seconds that each may still need here."""
         now_s = self._env.now
-        for ready_s, batch in self._starting:
-            if target in batch.targets:
-                yield batch.message, ready_s - now_s
+        for ready_s, exchange in self._starting:
+            yield from ((message, ready_s - now_s) for message in exchange.messages_to(target))
         for queue in self._queues.values():
             ready_s = self._counted_s + self._profile.exchange_s
-            for batch in queue:
-                ready_s += batch.work_s * len(self._queues)
-                if target in batch.targets:
-                    yield batch.message, ready_s - now_s
+            for exchange in queue:
+                ready_s += exchange.work_s * len(self._queues)
+                yield from ((message, ready_s - now_s) for message in exchange.messages_to(target))
 
     def _catch_up(self) -> None:
-        """Credit the time that has passed to the first message of each topic."""
+        """Credit the time that has passed to the first exchange of each topic."""
         passed_s = self._env.now - self._counted_s
         self._counted_s = self._env.now
         for queue in self._queues.values():
             queue[0].work_s = max(0.0, queue[0].work_s - passed_s / len(self._queues))
 
     def _plan(self) -> None:
-        """Set the timer for the message that is through next."""
+        """Set the timer for the exchange that is through next."""
         if self._timer is not None:
             self._timer.callbacks.clear()
             self._timer = None
         if self._queues:
-            first = min((queue[0] for queue in self._queues.values()), key=lambda batch: batch.work_s)
-            through_s = self._env.now + first.work_s * len(self._queues)
-            self._timer = self._env.at(through_s, partial(self._finish, first.message.topic))
+            work_s, topic = min((queue[0].work_s, topic) for topic, queue in self._queues.items())
+            self._timer = self._env.at(self._env.now + work_s * len(self._queues), partial(self._finish, topic))
 
     def _finish(self, topic: str) -> None:
         self._timer = None
@@ -138,5 +148,9 @@ class Host:
         self._starting.append((ready_s, self._queues[topic].popleft()))
         if not self._queues[topic]:
             del self._queues[topic]
-        self._env.at(ready_s, lambda: self._starting.popleft()[1].release())
+        self._env.at(ready_s, self._release)
         self._plan()
+
+    def _release(self) -> None:
+        for one in self._starting.popleft()[1].outgoing:
+            one.release()

@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from weakref import WeakKeyDictionary
 
 import networkx as nx
 import numpy as np
@@ -88,8 +87,6 @@ class Network:
         self._env = env
         profiles = [conditions.host_profile] * self.n_peers + [conditions.server_profile]
         self._hosts = {index: Host(env, profile) for index, profile in enumerate(profiles) if profile != IDEAL}
-        self.handled_ns = WeakKeyDictionary[Message, int]()
-        """For how long a host has held each message back, the last time that it was sent."""
         self._validate_s = validate_s
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
         self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
@@ -254,7 +251,7 @@ class Network:
         asked_ns = first_ns(self._env.now)
 
         def release() -> None:
-            self.handled_ns[message] = first_ns(self._env.now) - asked_ns
+            self.transport.handled_ns[message] = first_ns(self._env.now) - asked_ns
             self._when_online(source, send)
 
         self._hosts[source].handle(message, targets, release)

@@ -70,7 +70,7 @@ class Transport(Protocol):
         """Return how long it takes at present if every peer sends `copies` messages, shared links included."""
 
     def host_s(self, size_bytes: int) -> float:
-        """Return how long a peer's idle host handles one message before it leaves."""
+        """Return how long a peer's idle host takes for an exchange in which it sends `size_bytes`."""
 
     def paths_s(self, size_bytes: int, copies: int) -> float:
         """Return the same as far as relays and shared links limit it; 0 with direct connections."""

@@ -59,3 +59,10 @@ def test_a_priority_fee_above_the_cap_is_invalid():
     stage.send(stage.make(1, 0, max_fee_wei=5 * GWEI, priority_fee_wei=5 * GWEI))
     assert stage.run(2.5) == [[(1, 0)]]
     assert stage.chain.rejected == 1
+
+
+@pytest.mark.parametrize(("name", "block_time_s"), [("optimism", 2.0), ("base", 0.2), ("arbitrum", 0.25)])
+def test_a_rollup_keeps_its_block_time_and_starts_at_its_floor_or_above(name, block_time_s):
+    profile = PROFILES[name]
+    assert (profile.block_time_s, profile.span_s(1000)) == pytest.approx((block_time_s, 1000 * block_time_s))
+    assert profile.base_fee_wei >= profile.min_base_fee_wei

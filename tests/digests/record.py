@@ -23,6 +23,7 @@ FILE = Path(__file__).with_name("recorded.json")
 BULK = ("cross_silo", "protocol.name=all_reduce", "protocol.steps=3")
 VARIANTS = {
     "bulk_stock_hosts": BULK,
+    "bulk_ideal_hosts": (*BULK, "network.host=ideal"),
     "bulk_cubic_with_loss": (*BULK, "network.transport=tcp_cubic", "network.loss=0.01"),
     "bulk_narrow_overlay": (*BULK, "network.routing=overlay", "network.uplink_mbps=50"),
 }

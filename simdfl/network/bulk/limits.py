@@ -16,6 +16,12 @@ class Limits(NamedTuple):
     asked_ns: int
     shares: dict[int | str, float]
 
+    def after_host(self, handled_ns: int, now_ns: int) -> Limits:
+        """Return the limits of a transfer that has just arrived, with the time before it left its host."""
+        host = handled_ns / max(1, handled_ns + now_ns - self.asked_ns)
+        shares = {limit: share * (1 - host) for limit, share in self.shares.items()}
+        return Limits(self.asked_ns - handled_ns, shares | {"host": host})
+
 
 def limits_of(state: State, row: int, now_ns: int, n_links: int) -> Limits:
     """Return the limits of a transfer; of its links, the one is named that has limited flows for longest."""

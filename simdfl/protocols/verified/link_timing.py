@@ -34,9 +34,11 @@ class LinkTiming(Peer):
     def farthest_s(self, size_bytes: int, copies: int) -> float:
         """Return how long the worst path needs if every peer sends `copies` messages. No grace is shorter.
 
-        A slow peer can be left out, but a slow path between two fast ones is nobody's fault.
+        A slow peer can be left out, but a slow path between two fast ones is nobody's fault, and nor is
+        the time that every host takes.
         """
-        return max(self.connection_s(size_bytes), self.transport.paths_s(size_bytes, copies))
+        direct_s = self.transport.host_s(copies * size_bytes) + 8.0 * size_bytes / self.transport.connection_bps
+        return max(direct_s, self.transport.paths_s(size_bytes, copies))
 
     def download_s(self, size_bytes: int) -> float:
         """Return the time to download one message from the furthest peer."""

@@ -13,6 +13,7 @@ CAUSES = {
     "socket_buffer": "the socket buffer",
     "loss": "packet loss",
     "latency": "latency and slow start",
+    "host": "the hosts' handling of messages",
 }
 TUNING = "network.socket_buffer_mb and network.connections describe a tuned host"
 
@@ -24,10 +25,12 @@ def bottleneck_sentence(tables: RunTables) -> str:
         return f"Steps waited most for peers that missed contracts.reveal_s ({100 * timeouts:.0f} % of the time)."
     if not shares:
         return ""
-    cause = max(CAUSES, key=shares.__getitem__)
+    cause = max(CAUSES, key=lambda cause: shares.get(cause, 0.0))
     sentence = f"Transfers were limited most by {CAUSES[cause]} ({100 * shares[cause]:.0f} % of their time)"
     if cause == "socket_buffer":
         return f"{sentence}; {TUNING}."
+    if cause == "host":
+        return f"{sentence}; network.host describes other software."
     links = tables.rows(tables.main, "links") if cause.endswith("_link") else []
     links = [link for link in links if (link["kind"] == "graph") == (cause == "graph_link")]
     if not links:

@@ -54,7 +54,7 @@ class HostConfig(Section):
     """The time that a host's software takes to handle updates, models and other bulk messages."""
 
     name: Registered = Field(
-        default="ideal",
+        default="live",
         description="Profile: the transport of live runs (live), Hivemind on cloud machines (hivemind), or no "
         "cost (ideal).",
     )

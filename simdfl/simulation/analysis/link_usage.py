@@ -74,7 +74,7 @@ def transfer_limits(world: World) -> dict[str, float]:
     If they never did, as in asynchronous gossip, all transfers count; nothing if there were none.
     """
     access = 2 * (world.network.host + 1)
-    times_ns = dict.fromkeys(("access_link", "graph_link", "socket_buffer", "loss", "latency"), 0.0)
+    times_ns = dict.fromkeys(("access_link", "graph_link", "socket_buffer", "loss", "latency", "host"), 0.0)
     for limit, time_ns in (world.awaited.totals_ns() or _all_transfers_ns(world)).items():
         cause = limit if isinstance(limit, str) else "access_link" if limit < access else "graph_link"
         times_ns[cause] += time_ns

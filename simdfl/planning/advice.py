@@ -36,7 +36,7 @@ class Advice:
 
     def __init__(self, job: Job, goal: Goal, front: Sequence[Estimate]) -> None:
         self.job, self.goal = job, goal
-        running = sorted((one for one in front if not one.failure), key=lambda one: one.escape)
+        running = [one for one in front if not one.failure]
         self.verified = [one for one in running if not one.design.is_trusted]
         self.trusted = next((one for one in running if one.design.is_trusted), None)
         self._failures = [one for one in front if one.failure and not one.design.is_trusted]
@@ -72,12 +72,11 @@ class Advice:
     @cached_property
     def _on_safety(self) -> Limits:
         goal, limits = self.goal, Limits()
-        if not goal.accepts_risk:
-            safest = min((one.escape for one in self.verified), default=0.0)
-            demand = (
-                "is as safe as this job can be" if safest else "keeps every invalid gradient out of the model"
-            )
-            limits[demand] = lambda one: one.escape == safest
+        if self.verified and not goal.accepts_risk:
+            safest = self.verified[0]
+            certain = "keeps every invalid gradient out of the model"
+            demand = "is as safe as this job can be" if safest.escape else certain
+            limits[demand] = lambda one: one.risk == safest.risk
         if (escape := goal.escape) is not None:
             limits[f"lets at most {_risk(escape)} of invalid gradients escape"] = lambda one: one.escape <= escape
         if (gain_eth := goal.gain_eth) is not None:

@@ -88,6 +88,11 @@ class Estimate:
         return calm, stalled
 
     @property
+    def risk(self) -> tuple[float, bool]:
+        """Its rank in safety. What an attack adds to the escapes differs by chance, so only certainty counts."""
+        return float(self.design.escape), self.escape > 0
+
+    @property
     def handicap(self) -> float:
         """The factor on its time and cost when it is compared with another design."""
         return 1 + HANDICAP * (self.design.lossiness + self.design.overlap + (self.escape > 0))

@@ -94,13 +94,12 @@ def _twins(verified: Mapping[Design, Changes]) -> dict[Design, Changes]:
 def unbeaten(estimates: Iterable[Estimate], job: Job, goal: Goal) -> list[Estimate]:
     """Return the Pareto front by escapes, calm and stalled hours and cost, the safest design first.
 
-    Trusted designs compete only with each other. Of equal designs the first stays. What an attack adds to the
-    escapes counts only where it costs a design its certainty or the goal, as it differs by chance.
+    Trusted designs compete only with each other. Of equal designs the first stays.
     """
 
     def counts(one: Estimate) -> tuple[float, ...]:
-        risks = float(one.design.escape), one.escape > 0, not job.accepts(goal, one.escape)
-        return *risks, *(one.handicap * count for count in (*one.hours, *one.cost(job, goal)))
+        prices = (one.handicap * count for count in (*one.hours, *one.cost(job, goal)))
+        return *one.risk, not job.accepts(goal, one.escape), *prices
 
     def beats(one: Estimate, other: Estimate) -> bool:
         is_rival = one.design.is_trusted == other.design.is_trusted

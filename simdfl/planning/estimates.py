@@ -11,6 +11,8 @@ from simdfl.planning.designs import Changes, Design, Job
 from simdfl.planning.goal import Goal
 from simdfl.scenario import Scenario
 from simdfl.scenario.twin import unverified_twin
+from simdfl.simulation import RunResult
+from simdfl.units import ETHER
 
 CALM = "calm"
 TRIAL_STEPS = {CALM: 4, "flood": 4, "pump": 11}
@@ -130,5 +132,12 @@ def _fees_eth(calm: Done, rounds: int) -> float:
     if not figures["fees_eth"]:
         return 0.0
     round_gas = (steps[-1]["gas"] - steps[0]["gas"]) / (len(steps) - 1)
-    trial_gas = figures["gas"] * figures["steps"]
-    return float(figures["fees_eth"] * (1 + (rounds - len(steps)) * round_gas / trial_gas))
+    return float(figures["fees_eth"] + (rounds - len(steps)) * round_gas * calm["gas_price_wei"] / ETHER)
+
+
+def gas_price(result: RunResult) -> Done:
+    """Return the mean price of gas in the later half of a trial: the base fee needs the set-up to settle."""
+    receipts = [receipt for block in result.base_blocks or result.blocks for receipt in block.receipts]
+    later = receipts[len(receipts) // 2 :]
+    gas = sum(receipt.gas_used for receipt in later)
+    return {"gas_price_wei": sum(receipt.fee_wei for receipt in later) / gas if gas else 0.0}

@@ -18,7 +18,7 @@ from simdfl.inputs.named_files import NamedFile, map_texts
 from simdfl.learning.datasets import download_dataset
 from simdfl.planning.advice import Advice
 from simdfl.planning.designs import Job
-from simdfl.planning.estimates import Estimate
+from simdfl.planning.estimates import Estimate, gas_price
 from simdfl.planning.goal import Goal
 from simdfl.planning.search import Search
 from simdfl.results.storage.spreadsheets import csv_bytes
@@ -121,7 +121,7 @@ def make_plan(job: Job, goal: Goal, folder: Path | None, workers: int | None, co
     if folder is not None:
         _check_folder(folder)
     download_dataset(job.scenario.learning.dataset.name)
-    work = partial(run_one, is_private=has_private_data([job.scenario]))
+    work = partial(run_one, is_private=has_private_data([job.scenario]), more=gas_price)
     with (
         ResultCache(None if folder is None else folder / TRIALS) as kept,
         job_series(work, title="trials", kept=kept, console=console, workers=workers, lost=_killed) as simulate,

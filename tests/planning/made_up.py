@@ -64,7 +64,7 @@ class Formula:
             {"finished_s": SETUP_S + step * round_s, "gas": FIXED_GAS / 2 + step * ROUND_GAS}
             for step in range(1, protocol.steps + 1)
         ]
-        return {"outcome": "completed", "reason": "", "figures": figures, "steps": steps}
+        return {"outcome": "completed", "reason": "", "figures": figures, "steps": steps, "gas_price_wei": 1e9}
 
 
 def job_of(changes=None):

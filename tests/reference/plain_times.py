@@ -1,7 +1,7 @@
 """Random calm jobs, and the time of their steps by arithmetic. Nothing here asks simdfl.
 
 A step is a list of phases, and a phase a list of transfers (source, target, bytes). A phase lasts at least as
-long as its busiest link or connection needs.
+long as its busiest host, link or connection needs.
 """
 
 import random
@@ -24,6 +24,8 @@ FLOPS_PER_S = 1.25e11
 """Of a round of ``cross_silo``: 7.5e12 take 60 s."""
 BUFFER_BYTES = 4 * 2**20
 """A TCP stream has at most this much in flight."""
+HOST_BYTES_PER_S = 175e6
+"""Of the default host."""
 TOP_K = {"name": "top_k", "params": {"keep": 8, "chunk": 64, "bits": 4}, "error_feedback": 0}
 BYTES_PER_VALUE = {"none": 4, "float16": 2, "int8": 1, "top_k": (4 + 8 * (6 + 4) / 8) / 64}
 
@@ -114,13 +116,21 @@ class Job:
                 seconds["bridge", source < 3] += 8e-6 * size / self.bridge_mbps
         return max(seconds.values())
 
+    def handling_s(self, transfers):
+        """Return how long the busiest host needs for what it sends."""
+        sent = Counter()
+        for source, _, size in transfers:
+            sent[source] += size
+        return max(sent.values()) / HOST_BYTES_PER_S
+
     def least_transfer_s(self):
         """Return a lower bound: phases may overlap, and relays save uploads, but not the last download."""
         bounds = []
         for validator in range(self.n) if self.protocol in CHECKED else [None]:
             phases = self.phases(validator)
             if self.routing == "direct":
-                bounds.append(self.busiest_s([transfer for phase in phases for transfer in phase]))
+                transfers = [transfer for phase in phases for transfer in phase]
+                bounds.append(max(self.busiest_s(transfers), self.handling_s(transfers)))
             else:
                 seconds = Counter()
                 for _, target, size in phases[-1]:

@@ -41,7 +41,7 @@ def check_nothing_is_lost(job, result):
 def check_time(job, result):
     least_s = max(job.computing_s, job.least_transfer_s(), job.blocks_s)
     assert result.steps[-1]["finished_s"] / STEPS >= ROUNDING * least_s, job
-    transfer_s = sum(map(job.busiest_s, job.phases()))
+    transfer_s = sum(job.handling_s(phase) + job.busiest_s(phase) for phase in job.phases())
     rest_s = job.computing_s + job.blocks_s
     if job.routing == "direct" and transfer_s > max(rest_s, 0.1 * job.latency_ms):  # fifty round trips
         assert result.summary["step_s"] <= 1.5 * (transfer_s + rest_s), job

@@ -43,9 +43,9 @@ def upgrade(settings: Settings) -> list[Notice]:
     differences : list of Notice
         A sentence for each setting that is not simulated as it was written.
     """
-    _add_protocol_keys(settings)
     _add_hosts_and_edition(settings)
     differences = _from_old_keys(settings)
+    _add_protocol_keys(settings)
     _free_former_defaults(settings)
     return differences
 

@@ -196,7 +196,8 @@ def test_a_dirichlet_partition_of_an_earlier_revision_fills_empty_shares(params,
     Rules(SPARE_STEPS).add_parameters(exported := learning(), {})
     assert exported["partition"]["params"]["min_samples"] == least
     for version, expected in ((SPARE_STEPS, {"min_samples": least}), (simdfl.REVISION, params)):
-        manifest = {"format": FORMAT, "version": version, "configuration": {"learning": learning()}}
+        configuration = {"protocol": {}, "learning": learning()}
+        manifest = {"format": FORMAT, "version": version, "configuration": configuration}
         assert upgraded(manifest)["configuration"]["learning"]["partition"]["params"] == expected
 
 

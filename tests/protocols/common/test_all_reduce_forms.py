@@ -46,7 +46,8 @@ def test_no_ring_is_used_where_one_connection_cannot_fill_a_link():
 def test_a_ring_leaves_out_a_thin_link():
     graph = nx.wheel_graph(N)
     graph.edges[0, 1]["bandwidth"] = 10
-    assert run("all_reduce", LARGE, over(graph)).summary["step_s"] == pytest.approx(70, rel=0.03)
+    result = run("all_reduce", LARGE, over(graph), {"network.host": "ideal"})
+    assert result.summary["step_s"] == pytest.approx(70, rel=0.03)
 
 
 def test_aggregates_bypass_a_peer_that_breaks_the_ring():

@@ -82,7 +82,7 @@ def test_a_client_crashes_in_the_servers_step_although_it_is_not_sampled(protoco
 def test_equal_clients_meet_a_deadline_that_is_shorter_than_their_way_there_and_back(protocol, participation):
     """100 MB take 40 s each way."""
     slow = {"learning.nominal_parameters": 25_000_000, "network": {"uplink_mbps": 20, "downlink_mbps": 20}}
-    result = run(protocol, TIMED, slow, {"contracts.reveal_s": 60, "protocol.participation": participation})
+    result = run(protocol, TIMED, slow, {"contracts.reveal_s": 61, "protocol.participation": participation})
     assert result.summary["updates_used"] == N * STEPS * participation
     assert result.summary["timeout_share"] == 0
 

@@ -112,7 +112,7 @@ def test_fedavg_on_a_node_is_the_shipped_one(kind, changes):
 @pytest.mark.parametrize("protocol", [FedAvg, "parameter_server"])
 def test_a_server_spends_two_operations_on_each_entry_of_each_update(protocol):
     huge = {"learning.nominal_parameters": 10**11, "learning.nominal_flops": 1}
-    result = run(protocol, huge, {"network.bandwidth": "unlimited", "network.transport": "ideal"})
+    result = run(protocol, huge, {"network": {"bandwidth": "unlimited", "transport": "ideal", "host": "ideal"}})
     assert result.summary["step_s"] == pytest.approx(2 * N * 1e11 / 50e9, rel=0.02)
 
 

@@ -204,7 +204,7 @@ def test_the_bytes_give_the_papers_expansion_of_1_73():
 
 def test_masks_cost_time_which_the_timeout_allows_for():
     large = {"learning.nominal_parameters": 10**10, "learning.nominal_flops": 1, "network.bandwidth": "unlimited"}
-    large |= {"network.transport": "ideal", "protocol.steps": 1}
+    large |= {"network.transport": "ideal", "network.host": "ideal", "protocol.steps": 1}
     result, mask_s = run(SECURE, large), 4e10 / 1.4e9
     assert result.peers[0]["hash_s"] == pytest.approx(N * mask_s + 2 * N * 60e-6)
     assert result.simulated_s == pytest.approx(2 * N * mask_s, rel=0.02)

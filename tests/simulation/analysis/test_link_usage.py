@@ -72,10 +72,10 @@ def test_time_counts_once_for_the_last_transfer_that_somebody_awaits(waiting, ex
         assert transfer_limits(world)["latency"] == pytest.approx(0.01 / (seconds + 0.01))
 
 
-def test_the_time_of_transfers_is_shared_among_five_causes():
+def test_the_time_of_transfers_is_shared_among_six_causes():
     """Two peers and the server have six access links; those of the graph follow."""
     awaited = SimpleNamespace(
-        totals_ns=lambda: {0: 1, 5: 20, 6: 15, "socket_buffer": 9, "loss": 25, "latency": 30}
+        totals_ns=lambda: {0: 1, 5: 20, 6: 15, "socket_buffer": 9, "loss": 25, "latency": 20, "host": 10}
     )
     shares = transfer_limits(SimpleNamespace(awaited=awaited, network=SimpleNamespace(host=2)))
     assert shares == {
@@ -83,7 +83,8 @@ def test_the_time_of_transfers_is_shared_among_five_causes():
         "graph_link": 0.15,
         "socket_buffer": 0.09,
         "loss": 0.25,
-        "latency": 0.3,
+        "latency": 0.2,
+        "host": 0.1,
     }
 
 

@@ -156,7 +156,7 @@ def test_a_run_with_attackers_has_its_recorded_digest_of_chain_events() -> None:
         if event.name != "Refunded"
     ]
     assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "c4f8419ee30816f6"
+    assert sha256(repr(told).encode()).hex()[:16] == "4a8e5377ed52bfb7"
     assert result.loss == pytest.approx(1.83473, rel=1e-4)
 
 

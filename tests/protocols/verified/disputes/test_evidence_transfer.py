@@ -230,7 +230,7 @@ def show(*things: tuple[str, int]) -> tuple[tuple[int, ...], tuple[float, ...]]:
 
     Each answer takes 8 s of the whole line.
     """
-    world = usual_world(*LARGE_ROUNDS)
+    world = usual_world(*LARGE_ROUNDS, "network.host=ideal")
     requests, sent = Requests(world.peers[0]), []
 
     def note(message: Message, target: int, source: int | None = None) -> bool:
@@ -292,7 +292,7 @@ class Judge:
                 history.at_work[step] = [1, 2]
         self.begun: list[tuple[float, int]] = []
         """When it has begun to read something, and whose."""
-        self.world.network.transport.direct = self._note
+        self.world.network._dispatch = self._note
         self.case_s = self.peer.receiving_s(self.world.training.shown_bytes(True))
 
     def _note(self, message: Message, source: int, targets: Any) -> None:
@@ -445,7 +445,9 @@ def test_unread_responses_are_rate_limited_when_they_resume() -> None:
     for dealer in range(6):
         requests.answer(1, Message("DEALING", 3, dealer, None, 10**7, Traffic.BEACON))
     world.env.run(until=2000.0)
-    all_lines_s = world.job.terms.n_peers * 8.0 * 10**7 / world.network.conditions.up_bps[0]
+    conditions = world.network.conditions
+    each_s = 8e7 / conditions.up_bps[0] + 8e7 / conditions.host_profile.rate_bps
+    all_lines_s = world.job.terms.n_peers * each_s
     assert np.diff(hoard.late) == pytest.approx([all_lines_s] * 4, rel=0.01)
 
 

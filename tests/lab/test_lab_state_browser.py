@@ -89,6 +89,7 @@ def test_a_guess_outlasts_a_reload_and_a_view_and_answers_can_be_deleted(visit) 
 def test_the_link_of_an_open_exercise_keeps_its_moment_and_its_secret(visit) -> None:
     async def play(tab: Tab) -> None:
         await tab.start(f"{ADDRESS}#exercise=1&seed=1", CHOICE)
+        assert len(await tab.texts(".sent.loud")) == 2  # what it asks to look at
         await tab.press("End")
         await tab.start(await tab.copy_link(), CHOICE)
         assert await tab.texts(".words .phase, #verdict") == ["Learn", ""]
@@ -301,5 +302,21 @@ def test_keys_do_nothing_behind_a_dialog(visit, view: str, dialog: str) -> None:
             await tab.press(key)
         assert not await tab.run(IS_PLAYING)
         assert (await tab.run("location.hash")).endswith("&step=1")
+
+    visit(play)
+
+
+def test_on_a_phone_the_stage_stays_in_its_place(visit) -> None:
+    box = "document.querySelector('.scene').getBoundingClientRect()"
+
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{ADDRESS}#defence=check&steps=4&step=3", "#verdict:not([hidden])", 360, 740)
+        await tab.press("Home")
+        places = set()
+        for _ in range(30):
+            places.add(tuple(await tab.run(f"[Math.round({box}.top + scrollY), {box}.height]")))
+            await tab.press("ArrowRight")
+        [(_, height)] = places
+        assert height >= 250
 
     visit(play)

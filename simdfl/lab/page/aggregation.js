@@ -76,7 +76,7 @@ function drawPlane(svg, { radius }, { updates, aggregates }, keys) {
   const label = ({ x, y }, text, look, gap = 19) => {
     // Beside its point, where it covers nothing and stays in the picture.
     const half = 4.8 * text.length, ways = [[gap + half, 0], [-gap - half, 0], [0, -gap - 4], [0, gap + 6]];
-    const boxes = [0, 20, -20, 40, -40, 60].flatMap((more) => ways.map(([dx, dy]) => ({ x: x + dx, y: y + dy + more, half })))
+    const boxes = [0, 20, -20, 40, -40, 60, -60, 80, -80, 100].flatMap((more) => ways.map(([dx, dy]) => ({ x: x + dx, y: y + dy + more, half })))
       .filter((box) => Math.abs(box.x) + half < width / 2 && Math.abs(box.y) + 9 < height / 2);
     const box = boxes.find((one) => taken.every((other) => Math.abs(one.x - other.x) > half + other.half || Math.abs(one.y - other.y) > 19)) ?? boxes[0] ?? { x, y, half };
     taken.push(box);

@@ -23,7 +23,7 @@ function drawFutures() {
   document.body.classList.toggle("pair", futures.length > 1 || (state.asks && onStage().length > 0));
   time.look(state.show);
   if (!onStage().length) return;
-  time.show(namesTheEnd() ? time.all().find(isDecided) ?? state : { step: state.step ?? SETUP, phase: state.phase });
+  time.show(momentToShow());
   if (futures[1] && joining.includes(futures[1])) { // where there is room for one only, show the new one
     document.querySelector(".tabs button:last-child").click();
     document.querySelector(".tabs").scrollIntoView();
@@ -36,6 +36,13 @@ function drawFutures() {
 
 // The last step, without a phase, stands for the moment at which the result is known.
 const namesTheEnd = () => state.step === page.rules.steps - 1 && state.phase === null && !page.rules.exercise;
+
+function momentToShow() {
+  // An exercise opens where it asks to look: at what all have sent in its step, unless it asks to play to the end.
+  const { step } = partOf(futures[0].asked, "exercise") ?? {};
+  if (state.step === null && step < page.rules.steps) return { step, phase: "exchange" };
+  return (namesTheEnd() && time.all().find(isDecided)) || { step: state.step ?? SETUP, phase: state.phase };
+}
 
 function hasReachedMoment({ asked, settings }) {
   if (settings.exercise) return Boolean(partOf(asked, "exercise")); // it comes last

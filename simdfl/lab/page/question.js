@@ -38,7 +38,8 @@ function begin(guess = "") {
 function solve(answer = "") {
   if (answer) answers.give(state.lesson, state.settings.seed, answer);
   wantsToPlay = true;
-  move({ asks: false, step: state.step ?? SETUP });
+  const { step, phase } = time.place();
+  move({ asks: false, step, phase });
   [byId("verdict"), byId("hand-in")].forEach((one) => one.scrollIntoView({ block: "nearest" })); // on a phone the stage stands above them
 }
 

@@ -115,7 +115,7 @@ def test_one_micro_batch_equals_a_node_that_takes_the_models_gradient():
 @pytest.mark.parametrize(("nominal", "stated_bytes"), [(None, None), (10**9, None), (10**9, 4e6)])
 def test_the_pipelines_bytes_and_times_are_those_of_hand_arithmetic(nominal, stated_bytes):
     links = {"uplink_mbps": 100, "downlink_mbps": 100, "latency_ms": 20, "transport": "ideal"}
-    links |= {"access_latency_ms": 0, "jitter": 0}
+    links |= {"access_latency_ms": 0, "jitter": 0, "host": "ideal"}
     changes = {"network": links, "learning.nominal_parameters": nominal, "peers.device": "laptop_cpu"}
     world = world_of(OWN["Pipeline"], TWO_STAGES, changes, micro_batches=1, activation_bytes=stated_bytes)
     result = world.run()

@@ -84,9 +84,9 @@ def test_a_calm_job_loses_nothing_takes_its_time_and_outlives_a_short_absence(se
 
 @pytest.mark.extended
 def test_two_sites_send_each_update_over_their_shared_link_only_once_for_each_receiver():
-    """Ten peers send three others 100 MB each at 100 Mbit/s, which takes 240 s."""
+    """A host handles twelve copies; ten peers send three others 100 MB each at 100 Mbit/s, in 240 s."""
     fast = dict.fromkeys(range(13), 1000)
     job = Job("verified", "none", 13, 25_000_000, 60, fast, fast, 10, "two sites", 100, "direct")
     result = run(job, {"contracts.assumed_byzantine": 4})
     check_nothing_is_lost(job, result)
-    assert result.summary["step_s"] == pytest.approx(60 + 240 + job.blocks_s, abs=3)
+    assert result.summary["step_s"] == pytest.approx(60 + 12 * 100 / 175 + 240 + job.blocks_s, abs=3)

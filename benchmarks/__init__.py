@@ -4,6 +4,7 @@
 * ``python -m benchmarks.live_comparison`` compares simulated runs with runs in real processes.
 * ``python -m benchmarks.text_classification FOLDER`` compares the defaults for texts with scikit-learn.
 * ``python -m benchmarks.default_rates`` trains with each default recipe.
+* ``python -m benchmarks.overlap`` measures what overlap saves in time, and costs in steps.
 * ``python -m benchmarks.lesson_ranges`` checks the numbers that the lab's lessons quote.
 
 ``measured_steps``, ``measured_flows`` and ``published_rounds`` simulate the measurements in ``data``. The scripts

@@ -41,7 +41,7 @@ class Overlapped(NamedTuple):
 
 
 ON_GRADIENTS = Overlapped(share=1.0, most_rate=inf, rounds=1.1)
-ADAPTIVE_SERVER = Overlapped(share=1.0, most_rate=inf, rounds=1.4)
+ADAPTIVE_SERVER = Overlapped(share=0.5, most_rate=inf, rounds=2.0)
 HEAVY_BALL = Overlapped(share=1.0, most_rate=0.5, rounds=1.4)
 AVERAGING = Overlapped(share=0.5, most_rate=0.61, rounds=2.0)
 NESTEROV = Overlapped(share=0.25, most_rate=0.3, rounds=2.0)
@@ -77,14 +77,12 @@ def with_outer_rate(scenario: Scenario) -> Scenario:
 def rounds_factor(scenario: Scenario) -> float:
     """Return about how many times the steps a job needs for the loss that it reaches without overlap.
 
-    A stated rate is taken to be that of both jobs. The factor is infinite if that rate is too high for overlap.
+    It is measured at the default rates, and infinite if a stated rate is too high for overlap.
     """
     if not overlaps(scenario):
         return 1.0
     kind = _overlapped(scenario)
-    if _peak_rate(scenario.learning.optimiser) > kind.most_rate:
-        return inf
-    return kind.rounds if has_default_rate(scenario, OUTER) else min(kind.rounds, HEAVY_BALL.rounds)
+    return inf if _peak_rate(scenario.learning.optimiser) > kind.most_rate else kind.rounds
 
 
 def has_default_rate(scenario: Scenario, key: str) -> bool:

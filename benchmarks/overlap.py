@@ -2,7 +2,7 @@
 
     python -m benchmarks.overlap [time] [learning]
 
-No recipe states a learning rate, so each job with overlap has the derived one.
+Each job has its default rates. FedAvgM states its own, as that makes its optimiser the outer one.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import Any
 import pandas as pd
 
 import simdfl
+from simdfl.results.run import Run
 
 LINKS = {
     "peers": {"count": 8},
@@ -49,7 +50,7 @@ RECIPES: dict[str, dict[str, Any]] = {
 }
 
 
-def without_and_with(base: dict[str, Any], changes: dict[str, Any]) -> list[simdfl.Run]:
+def without_and_with(base: dict[str, Any], changes: dict[str, Any]) -> list[Run]:
     """Return the runs of a job without overlap, and with it."""
     return [simdfl.simulate(base, changes | {"protocol.overlap": on}, twin=False) for on in (False, True)]
 

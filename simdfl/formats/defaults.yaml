@@ -114,6 +114,7 @@ simulation:
     baselines: {}
     output: {}
   protocol:
+    overlap: false  # a later key, which manifests.py adds to a manifest
     max_deviation: 10.0
     participation: 1.0
     download: null

@@ -41,7 +41,7 @@ def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
     settings = deepcopy(manifest["configuration"])
     try:
         if manifest["format"] != SPARSE:
-            settings["protocol"] |= ADDED_SINCE[manifest["version"]]
+            settings.setdefault("protocol", {}).update(ADDED_SINCE[manifest["version"]])
             if manifest["version"] != RIGHT_RESULTS:
                 fill_empty_shares(settings["learning"])
             return manifest | {"configuration": settings}

@@ -62,7 +62,7 @@ def test_where_it_cannot_act_it_is_refused_alone_and_changes_nothing_in_a_compar
 
 
 def test_a_live_run_refuses_it():
-    with pytest.raises(UserError, match="protocol.overlap: a live run"):
+    with pytest.raises(UserError, match=r"protocol\.overlap: a live run"):
         check_scenario(load("live_small", ["protocol.overlap=true"]).scenario)
 
 

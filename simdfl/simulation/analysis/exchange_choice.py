@@ -66,10 +66,11 @@ def _cure(world: World, fallbacks: int) -> str:
     return f"; contracts.grace_percent: 25{also} lets the wait follow the links, and shortens it{compress}"
 
 
-def faster_exchange(world: World, step_s: float) -> Row | None:
+def faster_exchange(world: World, step_s: float, compute_s: float) -> Row | None:
     """Return the ``name`` of the other exchange and the seconds that it ``saves_s`` in a step, if that is much.
 
     Undisturbed steps are estimated from the bytes on the slowest path; the cost of fallbacks is measured.
+    With overlap, no exchange shortens a step below `compute_s`, the time of a peer's device.
     """
     if world.job is None or world.chain is None or obstacle_to_partitions(world.scenario):
         return None
@@ -85,4 +86,6 @@ def faster_exchange(world: World, step_s: float) -> Row | None:
         wasted_s = _wasted_s(world)
         steps = max(1, len(world.observer.steps))
         saves_s = (sum(wasted_s) + (steps - len(wasted_s)) * (sum_s - whole_s)) / steps
+    if world.training.overlaps:
+        saves_s = min(saves_s, step_s - compute_s)
     return {"name": name, "saves_s": saves_s} if WORTH_NAMING * step_s < saves_s < step_s else None

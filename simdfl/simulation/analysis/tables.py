@@ -207,12 +207,13 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
     chain = world.chains.paid if world.chains is not None else None
     gradients = sum(peer.counters.gradients_computed for peer in world.peers)
     step_s = steady_step_s(world, steps)
+    split = time_split(world, steps, step_s)
     peers: list[Any] = world.peers
     return {
         "steps": len(steps),
         **progress_figures(world, step_s),
         "fallback_steps": fallback_steps(world),
-        "faster_exchange": faster_exchange(world, step_s),
+        "faster_exchange": faster_exchange(world, step_s, split["compute_s"]),
         **rollback_figures(world),
         **check_figures(world),
         "expected_byzantine": _expected_byzantine(world),
@@ -220,7 +221,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "timeout_share": timeout_share(world, steps),
         "step_s": step_s,
         "worst_step_s": worst_step_s(world),
-        **time_split(world, steps, step_s),
+        **split,
         "gradients_per_step": gradients / done,
         "validations_per_step": sum(peer.counters.validations for peer in world.peers) / done,
         **{f"{row['traffic']}_bytes": row["sent_bytes"] / done / n for row in traffic_rows(world)},

@@ -48,7 +48,7 @@ def computing(seconds):
 
 
 def plain_loop(world, skipped=(), rate=0.1, beta=0.9):
-    """Return the weights of softmax regression with heavy-ball momentum, whose gradients are taken at forecasts."""
+    """Return the weights of softmax regression with heavy-ball momentum and gradients at forecasts."""
     data = world.training.engine.dataset
     x = world.training.genesis.params.astype(float)
     start, momentum, last = x, np.zeros_like(x), np.zeros_like(x)

@@ -119,6 +119,15 @@ def test_the_independent_checker_derives_the_weights(more, tmp_path):
 
 
 @pytest.mark.extended
+def test_the_other_exchange_is_said_to_save_only_what_the_device_leaves():
+    whole, partitioned = (
+        run(*computing(30), "protocol.checks=2", *more)[1].summary for more in ((), [PARTITIONED])
+    )
+    saved_s = whole["step_s"] - partitioned["step_s"]
+    assert whole["faster_exchange"] == {"name": "partitioned", "saves_s": pytest.approx(saved_s, rel=0.1)}
+
+
+@pytest.mark.extended
 def test_a_job_in_which_it_cannot_act_does_not_declare_it():
     world = build(loads(JOB, "x", ["protocol.validators=1"]).scenario)
     assert world.manifest["configuration"]["protocol"]["overlap"] is False

@@ -3,13 +3,16 @@
     python -m benchmarks.planner_grid [JOB...]
 
 The grid is a plain sweep over all numbers of checkers or validators, both exchanges, three compressions and
-overlap. Its runs are longer than the planner's trials, and meet more attacks.
+overlap, in runs that are longer than the planner's trials. An attack's effect depends on the draws, so the designs
+that come near the best are measured again, with further seeds.
 """
 
 from __future__ import annotations
 
 import math
 import sys
+from collections import ChainMap
+from itertools import product
 from typing import Any
 
 import pandas as pd
@@ -20,6 +23,7 @@ from simdfl.scenario.rates import rounds_factor
 
 STEPS = 12
 ATTACKS = ("flood", "pump", "sabotage")
+NEAR, SEEDS = 1.3, [2, 3, 4, 5]
 SMALL_STAND_IN = {"learning.model.name": "logistic", "beacon.group": "ideal", "protocol.steps": 500}
 JOBS: dict[str, tuple[dict[str, Any], dict[str, float]]] = {
     "gradients": (
@@ -53,8 +57,8 @@ JOBS: dict[str, tuple[dict[str, Any], dict[str, float]]] = {
 """Scenarios and goals."""
 
 
-def grid(job: dict[str, Any]) -> pd.DataFrame:
-    """Return each design's time for a round's worth of learning, calm and under its slowest attack."""
+def all_designs(job: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the changes that make each design, by the planner's name for it."""
     byzantine, is_private = job["contracts.assumed_byzantine"], "privacy.data" in job["learning"]
     if is_private:
         most = job["peers"]["count"] - 4 * byzantine - 1
@@ -62,32 +66,41 @@ def grid(job: dict[str, Any]) -> pd.DataFrame:
     else:
         levels = {_counted(k, "checker"): {"protocol.checks": k} for k in range(1, byzantine)}
         levels[_counted(byzantine, "checker")] = {"protocol.checks": "all"}
-    axes: dict[str, dict[str, dict[str, Any]]] = {
-        "level": levels,
-        "bits": {
-            "float32": {},
-            "int8": {"learning.compression.name": "int8"},
-            "3 bits": {"learning.compression": {"name": "stochastic", "params": {"bits": 3}}},
-        },
-        "exchange": {"whole": {}, "partitioned": {"protocol.exchange": "partitioned"}},
-        "pace": {"in turn": {}} | ({} if is_private else {"overlap": {"protocol.overlap": True}}),
+    compressions: dict[str, dict[str, Any]] = {
+        "float32": {},
+        "int8": {"learning.compression.name": "int8"},
+        "3 bits": {"learning.compression": {"name": "stochastic", "params": {"bits": 3}}},
     }
-    attacks: dict[str, dict[str, Any]] = {"calm": {}} | {
-        name: {"adversaries": [{"name": "staller", "count": byzantine, "params": {"strategy": name}}]}
+    exchanges = {"": {}, "partitioned": {"protocol.exchange": "partitioned"}}
+    paces = {"": {}} if is_private else {"": {}, "overlap": {"protocol.overlap": True}}
+    axes: list[dict[str, Any]] = [levels, compressions, exchanges, paces]
+    return {
+        ", ".join(filter(None, names)): dict(ChainMap(*(axis[name] for axis, name in zip(axes, names))))
+        for names in product(*axes)
+    }
+
+
+def expected_s(
+    job: dict[str, Any], goal: dict[str, float], designs: dict[str, Any], seeds: list[int]
+) -> pd.Series:
+    """Return the expected time for a round's worth of learning, of each design that keeps the goal."""
+    count = job["contracts.assumed_byzantine"]
+    attacks: dict[str, Any] = {"calm": {}} | {
+        name: {"adversaries": [{"name": "staller", "count": count, "params": {"strategy": name}}]}
         for name in ATTACKS
     }
-    runs = simdfl.vary(
-        job, changes={"protocol.steps": STEPS}, variants=axes | {"attack": attacks}, unverified_twin=False
-    ).runs
-    names = runs[[f"variants.{axis}" for axis in axes]].astype(str).agg(", ".join, axis=1)
-    runs["design"] = names.str.replace(", whole", "").str.replace(", in turn", "")
-    overlapped = rounds_factor(load_given(job, {"protocol.overlap": not is_private}, None, ()).scenario)
-    runs["round_s"] = runs["update_s"].fillna(math.inf) * (runs["variants.pace"] == "overlap").map(
-        {True: overlapped, False: 1}
+    variants = {"design": designs, "attack": attacks}
+    study = simdfl.vary(
+        job, changes={"protocol.steps": STEPS}, variants=variants, seeds=seeds, unverified_twin=False
     )
-    calm = runs[runs["variants.attack"] == "calm"].set_index("design")["round_s"]
-    worst = runs.groupby("design")[["round_s", "escape_probability"]].max()
-    return worst.rename(columns={"round_s": "stalled_s"}).assign(calm_s=calm)
+    runs = study.runs.fillna({"update_s": math.inf})
+    round_s = runs.pivot_table("update_s", "variants.design", "variants.attack")
+    rounds = pd.Series(
+        {name: rounds_factor(load_given(job, one, None, ()).scenario) for name, one in designs.items()}
+    )
+    stalling, escape = goal.get("stalling", 0.5), runs.groupby("variants.design")["escape_probability"].max()
+    times = rounds * ((1 - stalling) * round_s["calm"] + stalling * round_s.max(axis=1))
+    return times[escape <= goal.get("escape", 0)]
 
 
 def _counted(count: int, noun: str) -> str:
@@ -97,10 +110,15 @@ def _counted(count: int, noun: str) -> str:
 def compare(job: dict[str, Any], goal: dict[str, float]) -> tuple[str, str, float]:
     """Return the planner's design, the grid's best, and the ratio of their times in the grid."""
     chosen = simdfl.plan(job, **goal).recommended  # type: ignore[arg-type]
-    designs, stalling = grid(job), goal.get("stalling", 0.5)
-    expected_s = (1 - stalling) * designs["calm_s"] + stalling * designs["stalled_s"]
-    fitting = expected_s[designs["escape_probability"] <= goal.get("escape", 0)]
-    return str(chosen), str(fitting.idxmin()), float(fitting.get(chosen, math.inf) / fitting.min())
+    designs = all_designs(job)
+    first = expected_s(job, goal, designs, [1])
+    near = {
+        name: designs[name]
+        for name in designs
+        if name == chosen or first.get(name, math.inf) <= NEAR * first.min()
+    }
+    again = expected_s(job, goal, near, SEEDS)
+    return str(chosen), str(again.idxmin()), float(again.get(chosen, math.inf) / again.min())
 
 
 def main(names: list[str]) -> None:

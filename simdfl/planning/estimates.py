@@ -15,9 +15,9 @@ from simdfl.simulation import RunResult
 from simdfl.units import ETHER
 
 CALM = "calm"
-TRIAL_STEPS = {CALM: 4, "flood": 4, "pump": 11}
-"""The trials of a design in their order: without attackers, and under the strongest strategies of ``staller``
-among equal and among unequal peers. A trial's first step is not measured, and a cycle of ``pump`` has ten."""
+TRIAL_STEPS = {CALM: 4, "flood": 4, "sabotage": 4, "pump": 11}
+"""The trials of a design in their order: without attackers, and under the strongest strategies of ``staller``.
+A trial's first step is not measured, and a cycle of ``pump`` has ten."""
 PARTS = {"compute_s": "Computing", "traffic_s": "Sending", "chain_s": "Waiting for blocks"}
 HOUR_S = 3600
 HANDICAP = 0.01

@@ -31,7 +31,7 @@ def test_the_choice_is_that_of_a_loop_over_all_designs(seed):
     advice = advise(formula, escape=escape, stalling=stalling)
     found_s = (advice.hours(advice.recommended) * 3600 - 90) / 1000
     assert 1 - 1e-9 <= found_s / best_s(formula, escape, stalling) <= 1.04
-    assert len(formula.asked) < 42 * 3 / 2  # of three trials for each of 42 designs
+    assert len(formula.asked) < 42 * 4 / 2  # of four trials for each of 42 designs
 
 
 def test_hours_money_and_stake_follow_from_the_rounds():

@@ -246,6 +246,7 @@ def test_the_shortest_allowed_voting_period_suffices_to_upload_evidence_to_all_v
         *TUNED,
         "peers.device=gpu_h100",
         "learning.nominal_parameters=4000000000",
+        "network.host=ideal",  # the least deadline is that of the links
         "protocol.steps=14",
         accused,
     )
@@ -603,6 +604,7 @@ def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(seed: in
         "protocol.steps=12",
         "protocol.canary_permille=500",
         "contracts.commit_s=435",  # the draws depend on it
+        "network.host=ideal",  # and on the other deadlines
         f"seed={seed}",
     )
     world = build(load("canaries", [*large, *TUNED, *shown, *job]).scenario)

@@ -546,7 +546,8 @@ def test_evidence_needed_again_for_a_second_dispute_is_not_treated_as_a_repeat()
     """
     job = ("peers.count=20", "learning.privacy.data=private", "protocol.canary_permille=200", "protocol.steps=60")
     large = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
-    world = usual_world(*job, *large, "output.audit=false", playing(Framer, 4), seed=2)
+    same_draws = ("network.host=ideal", "output.audit=false")  # deadlines enter the draws that this seed gives
+    world = usual_world(*job, *large, *same_draws, playing(Framer, 4), seed=2)
     notes = world.peers[min(liars_of(world))].behaviour.coalition.notes
     notes["world"] = world
     result = world.run()

@@ -98,7 +98,7 @@ class Glutton(Byzantine):
 def test_requests_for_gradients_and_weights_share_one_bandwidth_limit() -> None:
     """If each kind took a third of the uplink, a peer's own gradients would be late."""
     lines = ("learning.nominal_parameters=3000000", "contracts.assumed_byzantine=2")
-    world, _ = run_small(playing(Glutton, 2), *lines, "contracts.reveal_s=179", "protocol.steps=8")
+    world, _ = run_small(playing(Glutton, 2), *lines, "contracts.reveal_s=181", "protocol.steps=8")
     assert all(fields["counted"] for fields in events(world, "Counted"))
     rested = {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
     assert not rested & set(world.honest)

@@ -256,7 +256,8 @@ def rest_on_a_narrow_line(seed: int) -> Any:
     """Return a finished world in which peer 0 has rested, and then needed weights for a sixth of commit_s."""
     packed = "learning.compression={name: top_k, params: {chunk: 256, keep: 56}}"
     job = "peers.count=10", "learning.nominal_parameters=200000000", "protocol.steps=11", packed
-    world = usual_world(*job, *lines(100), slow_link(0.12), seated_at(Miser, [1]), seed=seed)
+    links = *lines(100), "network.host=ideal"  # deadlines enter the draws that the seeds are chosen for
+    world = usual_world(*job, *links, slow_link(0.12), seated_at(Miser, [1]), seed=seed)
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     world.run()
     return world

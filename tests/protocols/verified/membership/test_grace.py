@@ -181,6 +181,7 @@ def test_the_bound_is_that_of_the_deadlines_once_an_honest_peer_was_away():
 def test_the_bound_allows_for_a_peer_that_finishes_the_last_step_after_a_long_outage():
     outages = [f"{start_s}-{start_s + 600}" for start_s in range(200, 1000, 150)]
     changes = {"peers.table": {"peer": [*range(6)], "offline": outages}}
+    changes["network.host"] = "ideal"  # the outages are timed for these steps
     changes["adversaries"] = [{"name": "staller", "fraction": 0.3, "start_step": 2}]
     figures = simdfl.simulate("cross_silo", changes, seed=1, baselines=False).figures
     assert 1300 < figures["step_s"] <= figures["worst_step_s"]

@@ -74,7 +74,7 @@ def test_after_a_rollback_a_peer_drops_its_early_update_and_computes_a_whole_one
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("gradient_s", [10, 100])
+@pytest.mark.parametrize("gradient_s", [0.1, 100], ids=["before the lock", "after it"])
 def test_kept_moments_cost_no_second_computation(gradient_s):
     world, _ = run(*DILOCO, "protocol.replay_steps=3", *computing(gradient_s / 2))
     assert world.training.engine.keeps_moments
@@ -116,6 +116,22 @@ def test_the_independent_checker_derives_the_weights(more, tmp_path):
     derived = spec.derive(publish(tmp_path / "run", result))
     assert (derived.valid, derived.unmet) == (4 * 6, 0)
     assert np.array_equal(derived.weights, result.params)
+
+
+@pytest.mark.extended
+def test_the_due_checks_go_before_the_next_update():
+    world = build(loads(JOB, "x", [*computing(10), "protocol.checks=2", "protocol.steps=4"]).scenario)
+    peer, passes = world.peers[0], []
+    submit = peer.processor.submit
+
+    def watched(work, duration_s):
+        if duration_s > 9:
+            passes.append("own" if work == "gradient" else "check")
+        return submit(work, duration_s)
+
+    peer.processor.submit = watched
+    world.run()
+    assert passes == ["own", "own", *["check", "check", "own"] * 2, *["check"] * 4]
 
 
 @pytest.mark.extended

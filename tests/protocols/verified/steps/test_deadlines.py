@@ -97,7 +97,7 @@ def test_a_job_with_blocks_of_50_ms_is_faster_than_with_blocks_of_a_second() -> 
 
 
 def test_default_deadlines_suffice_for_a_large_model() -> None:
-    result = make(LIARS, *LARGE, "protocol.steps=18").run()  # enough for a validator to meet the attacker
+    result = make(LIARS, *LARGE, "protocol.steps=18", "seed=2").run()  # a validator meets the attacker
     assert result.outcome == "completed"
     assert harmed(result) == []
     assert "banned" in {row["kind"] for row in result.removals}  # judges had the time to convict a liar

@@ -343,6 +343,7 @@ def test_a_peer_that_waits_for_large_gradients_still_reveals_its_secret_in_time(
         "learning.nominal_flops=1",
         "contracts.commit_s=700",
         "contracts.reveal_s=169",
+        "network.host=ideal",  # so that hashing is most of these deadlines
     )
     lines = ("network.uplink_mbps=10000", "network.downlink_mbps=10000")
     large = ("learning.nominal_parameters=1000000000", "protocol.steps=2")

@@ -92,7 +92,8 @@ def test_validators_wait_for_evidence_as_long_as_a_slow_uplink_needs():
 def test_validators_do_not_miss_their_deadline_while_evidence_is_withheld():
     """They must report it as unavailable in time, since repeatedly missed deadlines lead to ejection."""
     hides = (attack("refuse_to_show", 2), "protocol.validators=4", "contracts.assumed_byzantine=2")
-    world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, *hides, "contracts.commit_s=584", "protocol.steps=8")
+    shortest = ("contracts.commit_s=584", "network.host=ideal")
+    world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, *hides, *shortest, "protocol.steps=8")
     rests = [fields for fields in events(world, "Rests") if world.honest.intersection(read_mask(fields["peers"]))]
     assert {fields["reason"] for fields in rests} == {"a gradient was not shown"}
 

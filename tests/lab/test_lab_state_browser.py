@@ -192,6 +192,7 @@ def test_the_buttons_offer_what_the_lab_computes_and_a_refusal_is_in_plain_words
         assert "turns" not in (await tab.text("body")).lower()
         await tab.click(".title .close")
         assert await tab.texts(".refusal") == []
+        assert "400 (Bad Request)" in tab.complaints.pop()  # the browser's own note of that refusal
 
     visit(play)
 

@@ -163,7 +163,8 @@ def test_the_choice_of_a_network_shows(visit, defence) -> None:
         travels_s, takes_s = [], []
         for network in ("campus", "world", "satellite"):
             await tab.choose("network", network)
-            await tab.until("!document.querySelector('#verdict').hidden")
+            await tab.run("location.hash = location.hash.replace(/step=.*/, 'step=1&phase=update')")
+            await tab.until("document.querySelector('.place').innerText.startsWith('Step 1')")
             told = re.findall(r"([\d.]+) (m?)s", await tab.text(".clock"))
             for times_s, (number, milli) in zip((travels_s, takes_s), told, strict=True):
                 times_s.append(float(number) / (1000 if milli else 1))

@@ -43,7 +43,7 @@ const click = (selector) =>
 """
 CHECKED = """
 name: checked
-seed: 1
+seed: 2
 protocol: {name: verified, steps: 4}
 peers: {count: 20}
 beacon: {group: ideal}

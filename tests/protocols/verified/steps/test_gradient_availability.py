@@ -202,7 +202,7 @@ class Favourer(Byzantine):
     "slow",
     [
         ("learning.nominal_parameters=1000000", "network.uplink_mbps=20", "network.downlink_mbps=20"),
-        ("learning.nominal_parameters=1500000", "contracts.reveal_s=188"),
+        ("learning.nominal_parameters=1500000", "contracts.reveal_s=190"),
         ("chain.block_time_s=12", "contracts.deal_s=150"),
     ],
 )

@@ -196,7 +196,8 @@ class Crowd(Byzantine):
 @pytest.mark.slow
 def test_a_challenged_peer_whose_link_is_too_slow_for_its_evidence_is_not_slashed() -> None:
     """The dispute is adjourned until the evidence arrives, and then the false challengers are banned."""
-    world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", "contracts.vote_s=300", seed=4)
+    period = ("contracts.vote_s=300", "network.host=ideal")  # it only just suffices for the links
+    world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", *period, seed=4)
 
     def get_narrower(block: Any) -> None:
         for event in block.events:

@@ -259,8 +259,9 @@ def test_the_centre_of_the_plane_is_what_the_run_has_applied() -> None:
         for one in step["updates"]:
             assert one["relative_length"] == table[step["number"], one["peer"]]
             assert one["length"] / usual == pytest.approx(one["relative_length"], rel=2e-3)
-    liars = [row["peer"] for row in run.peers if row["role"] != "honest"]
+    liars = [row["peer"] for row in run.peers if not row["role"].startswith("honest")]
     assert [one["peer"] for one in view["steps"][0]["updates"] if not one["is_honest"]] == liars
+    assert view["byzantine"][2] == 1  # from its turn on
 
 
 @extended

@@ -57,6 +57,8 @@ class Walk:
         kinds = [kind for kind, count in counts.items() if count] + ["key", "reload"]
         before, now = (history["entries"][history["currentIndex"] - back] for back in (1, 0))
         kinds += ["back"] if before["id"] in self.seen_at and history["currentIndex"] else []
+        # Chances to answer and to ask "what if" are rare, so the first of each is taken.
+        kinds = [one for one in ("answer", "turn", "peer") if one in kinds and not self.made[one]][:1] or kinds
         [kind] = self.random.choices(kinds, [1 / (1 + self.made[kind]) ** 2 for kind in kinds])
         self.made[kind] += 1
         expected = None

@@ -3,8 +3,8 @@
     python -m benchmarks.planner_grid [JOB...]
 
 The grid is a plain sweep over all numbers of checkers or validators, both exchanges, three compressions and
-overlap, in runs that are longer than the planner's trials. An attack's effect depends on the draws, so the designs
-that come near the best are measured again, with further seeds.
+overlap, in runs that are longer than the planner's trials. An attack's effect depends on the draws, so the
+designs that come near the best are measured again, with further seeds.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ JOBS: dict[str, tuple[dict[str, Any], dict[str, float]]] = {
         {
             "peers": {"count": 8, "device": "gpu_h100", "speed_spread": 0.3},
             "contracts.assumed_byzantine": 2,
-            "chain.profile": "ethereum",
+            "chain.profile": "ethereum_l1",
             "learning": {"nominal_parameters": 100_000_000, "local_steps.count": 4},
         },
         {"stalling": 0.1},
@@ -62,7 +62,9 @@ def all_designs(job: dict[str, Any]) -> dict[str, dict[str, Any]]:
     byzantine, is_private = job["contracts.assumed_byzantine"], "privacy.data" in job["learning"]
     if is_private:
         most = job["peers"]["count"] - 4 * byzantine - 1
-        levels = {_counted(m, "validator"): {"protocol.validators": m} for m in range(1, most + 1)}
+        levels: dict[str, Any] = {
+            _counted(m, "validator"): {"protocol.validators": m} for m in range(1, most + 1)
+        }
     else:
         levels = {_counted(k, "checker"): {"protocol.checks": k} for k in range(1, byzantine)}
         levels[_counted(byzantine, "checker")] = {"protocol.checks": "all"}

@@ -229,6 +229,7 @@ def plan(
         The share of the rounds that attackers are assumed to stall, for the choice and for these limits.
     folder : str or Path, optional
         Where the trials, the table, the plot and the recommended scenario are kept. Without it, nothing is.
+        No file can hold a Python object, so run ``plan.scenario`` if the job has one.
     workers, cores : int, optional
         As for :func:`vary`.
 

@@ -6,12 +6,14 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 
-from simdfl.planning.designs import Job
-from simdfl.planning.estimates import HOUR_S, TRIAL_STEPS, Estimate
+from simdfl.planning.designs import OF_LEVEL, Job
+from simdfl.planning.estimates import HOUR_S, Estimate
 from simdfl.planning.goal import Goal
 from simdfl.results.sheet import Sheet
+from simdfl.results.text.guarantee import GAPS
+from simdfl.scenario.applicability import needs_evidence
 from simdfl.support.formatting import format_duration, listed, number, percent
-from simdfl.units import ETHER, format_wei
+from simdfl.units import format_wei
 
 USUAL_GAIN_ETH = 1.0
 """Stakes are shown for this gain unless one is stated. They grow in proportion to it."""
@@ -61,9 +63,9 @@ class Advice:
         """Return its cost in the same case."""
         return self.goal.expected(*one.cost(self.job, self.goal))
 
-    def stake_wei(self, one: Estimate) -> int | None:
-        """Return the stake that deters cheating in a design; None if none does."""
-        return self.job.stake_wei(one.escape, self._gain_eth)
+    def stake_eth(self, one: Estimate) -> float:
+        """Return the stake that deters cheating in a design; infinite if none does."""
+        return self.job.stake_eth(one.odds, self._gain_eth)
 
     @property
     def _gain_eth(self) -> float:
@@ -75,14 +77,16 @@ class Advice:
         if self.verified and not goal.accepts_risk:
             safest = self.verified[0]
             certain = "keeps every invalid gradient out of the model"
-            demand = "is as safe as this job can be" if safest.escape else certain
+            demand = "is as safe as this job can be" if safest.odds.escape else certain
             limits[demand] = lambda one: one.risk == safest.risk
         if (escape := goal.escape) is not None:
-            limits[f"lets at most {_risk(escape)} of invalid gradients escape"] = lambda one: one.escape <= escape
+            limits[f"lets at most {_risk(escape)} of invalid gradients escape"] = lambda one: (
+                one.odds.escape <= escape
+            )
         if (gain_eth := goal.gain_eth) is not None:
             stake = format_wei(self.job.scenario.contracts.deposit_wei)
             demand = f"makes cheating for {gain_eth:g} ETH a loss at the stake of {stake} (contracts.deposit_wei)"
-            limits[demand] = lambda one: self.job.deters(one.escape, gain_eth)
+            limits[demand] = lambda one: self.job.deters(one.odds, gain_eth)
         return limits
 
     @cached_property
@@ -125,15 +129,15 @@ class Advice:
         mark = f" {RECOMMENDED}" if one is self.recommended else ""
         stalled = f"{_duration(one.stalled_round_s)} ({one.attack})" if one.attack else _duration(one.round_s)
         has_prices = self.goal.has_prices
-        stake_wei = self.stake_wei(one)
+        stake_eth = self.stake_eth(one)
         return (
             one.design.name + mark,
             _duration(one.round_s),
             "–" if one.design.is_trusted else stalled,
             f"{_range(*one.hours)} h",
             _range(*one.cost(self.job, self.goal)) if has_prices else f"{one.fees_eth:.2g} ETH",
-            _risk(one.escape),
-            "–" if stake_wei is None else _ether(stake_wei) if stake_wei else "any",
+            _risk(one.odds.escape),
+            "–" if math.isinf(stake_eth) else f"{number(stake_eth)} ETH" if stake_eth else "any",
         )
 
     # ---- the sentences
@@ -156,6 +160,8 @@ class Advice:
         if self.trusted:
             ratio = chosen.hours[0] / self.trusted.hours[0]
             yield f"Without attackers, it takes {ratio:.2f} times as long as the best trusted design."
+        if chosen.odds.escape and not self.goal.accepts_risk:
+            yield self._why_unsafe(chosen)
         enough_h = (1 - WORTH_TELLING) * self.hours(chosen)
         yield from self._alternative([one for one in self.verified if self.hours(one) < enough_h])
 
@@ -164,11 +170,10 @@ class Advice:
         safe = _keeping(self._on_safety, self.verified)
         if (nearest := self._fastest(safe)) is None:
             safest = self.verified[0]
-            stake_wei = self.stake_wei(safest)
-            stake = "" if stake_wei is None else f", and needs a stake of {_ether(stake_wei)}"
+            stake_eth = self.stake_eth(safest)
+            stake = "" if math.isinf(stake_eth) else f", and needs a stake of {number(stake_eth)} ETH"
             yield f"No design {listed(self._on_safety)}."
-            yield f"The safest, {safest.design.name}, lets {_risk(safest.escape)} escape{stake}."
-            yield self._why_unsafe
+            yield f"The safest is {safest.design.name}{stake}. {self._why_unsafe(safest)}"
             return
         missed = listed(demand for demand, test in self._on_price.items() if not test(nearest))
         yield f"No design that {listed(self._on_safety)} also {missed}{self._assuming}."
@@ -180,15 +185,17 @@ class Advice:
     def _alternative(self, faster: Sequence[Estimate]) -> Iterator[str]:
         """Name the safest of some faster designs."""
         for one in faster[:1]:
-            yield f"If {_risk(one.escape)} of invalid gradients may escape, {one.design.name} {self._price(one)}."
+            risk = _risk(one.odds.escape)
+            yield f"If {risk} of invalid gradients may escape, {one.design.name} {self._price(one)}."
 
-    @property
-    def _why_unsafe(self) -> str:
-        if any(one.design.checkers for one in self.verified):
-            return "Leave protocol.checks out, so that the planner may choose more checkers."
-        return (
-            "Checkers would be safer, but need public data, equal bits on all devices, and no stated validators."
-        )
+    def _why_unsafe(self, safest: Estimate) -> str:
+        """Return why invalid gradients escape even the safest design, and what would help."""
+        why = f", as {GAPS[safest.gap]}" if safest.gap in GAPS else ""
+        said = f"It lets {_risk(safest.odds.escape)} of invalid gradients escape{why}."
+        if needs_evidence(self.job.scenario):
+            return f"{said} Checkers would be safer, but need public data and equal bits on all devices."
+        stated = [key for name in (*OF_LEVEL, "rollback_steps") if self.job.states(key := f"protocol.{name}")]
+        return f"{said} Leave {listed(stated)} out, so that the planner may choose." if stated else said
 
     @property
     def _assuming(self) -> str:
@@ -204,18 +211,16 @@ class Advice:
 
     def _limits_of_trials(self) -> Iterator[str]:
         design = (self.recommended or self.verified[0]).design
-        concessions = [
-            name
-            for name, is_made in {"compression": design.lossiness, "overlap": design.overlap}.items()
-            if is_made
-        ]
-        if concessions and self.job.scenario.learning.nominal_parameters:
+        scenario = self.job.scenario
+        added = {"compression": design.lossiness, "overlap": design.overlap and not scenario.protocol.overlap}
+        concessions = [name for name, is_added in added.items() if is_added]
+        if concessions and scenario.learning.nominal_parameters:
             yield f"The small stand-in cannot tell what {listed(concessions)} will cost your model in quality."
         elif concessions:
             yield f"Run this scenario beside your own to see what {listed(concessions)} will cost in quality."
-        scenario = self.job.scenario
-        if scenario.faults or scenario.turns or scenario.membership or scenario.network.schedule:
-            yield f"Only the first {min(TRIAL_STEPS.values())} rounds count, and no later faults or changes."
+        is_passing = any(group.start_step or group.stop_step for group in scenario.faults)
+        if is_passing or scenario.turns or scenario.membership or scenario.network.schedule:
+            yield "The plan is for the job's first rounds, without the faults and changes that come or go later."
 
 
 def _keeping(limits: Limits, designs: Sequence[Estimate]) -> list[Estimate]:
@@ -233,10 +238,6 @@ def _range(calm: float, stalled: float) -> str:
     ('8.00–12.3', '8.00', '8.00–∞')
     """
     return "–".join(dict.fromkeys("∞" if math.isinf(end) else number(end) for end in (calm, stalled)))
-
-
-def _ether(amount_wei: int) -> str:
-    return f"{number(amount_wei / ETHER)} ETH"
 
 
 def _risk(probability: float) -> str:

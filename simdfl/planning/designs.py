@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass
 from fractions import Fraction
 from itertools import product
-from typing import Any
+from typing import Any, NamedTuple
 
-from contracts_model.incentives import derive_deposit, finding_probability
+from contracts_model.incentives import finding_probability
 from contracts_model.terms import most_byzantine
 from simdfl.errors import UserError
 from simdfl.planning.goal import Goal
@@ -17,10 +18,12 @@ from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import needs_evidence, overlaps
 from simdfl.scenario.contract_terms import assumed_byzantine, count_checkers
 from simdfl.scenario.load import finish
-from simdfl.scenario.parsing.locate import Origin, Tree
+from simdfl.scenario.parsing.locate import Origin, Tree, path_of
 from simdfl.scenario.parsing.overrides import AFTER_ALL_LINES, apply, flatten
 from simdfl.scenario.rates import rounds_factor
+from simdfl.scenario.twin import PROTOCOL as TRUSTED
 from simdfl.scenario.verification import VALIDATORS
+from simdfl.support.trees import value_at
 from simdfl.units import ETHER
 
 Changes = Mapping[str, Any]
@@ -32,12 +35,22 @@ COMPRESSIONS: dict[str, Changes] = {
 }
 """From the exact one to the smallest. None has a residual, so each works with any checkers."""
 EXCHANGES = ("whole", "partitioned")
-OF_LEVEL = frozenset({"checks", "validators", "canary_permille", "verification"})
+OF_LEVEL = ("checks", "validators", "canary_permille", "verification")
 """A job that states one of these keys of ``protocol`` has chosen who verifies."""
 MOST_DOUBLINGS = 4
 MOST_OVERLAP_GAIN = 2
 """Overlap hides the shorter of computing and exchanging behind the longer, so it at most halves a round."""
 PLANNER = Origin("the planner", AFTER_ALL_LINES)
+
+
+class Odds(NamedTuple):
+    """The probabilities that an invalid gradient stays in the model, and that its sender is convicted.
+
+    They add up to 1, unless convictions undo nothing.
+    """
+
+    escape: float
+    detection: float
 
 
 @dataclass(frozen=True)
@@ -50,34 +63,37 @@ class Design:
         Of each gradient.
     compression : str
         A key of :data:`COMPRESSIONS`, or the name that the job states.
+    lossiness : int
+        Its place among these; 0 for a stated one.
     escape : Fraction
         The probability that no honest peer recomputes an invalid gradient, by arithmetic.
     rounds : int
-        Until the loss that the job reaches without overlap.
+        Until the loss that the job reaches as it is stated.
     is_trusted : bool
-        Whether it is the twin of such a design, which verifies nothing.
+        Whether it is plain all-reduce, which verifies nothing.
     """
 
     checkers: int
     validators: int
     exchange: str
     compression: str
+    lossiness: int
     overlap: bool
     escape: Fraction
     rounds: int
-    is_trusted: bool = False
+    is_trusted: bool
 
     @property
-    def lossiness(self) -> int:
-        """The place of its compression, from 0 for the exact or stated one."""
-        return list(COMPRESSIONS).index(self.compression) if self.compression in COMPRESSIONS else 0
+    def odds(self) -> Odds:
+        """The best that a run of it can have."""
+        return _odds(self.escape)
 
     @property
     def name(self) -> str:
         """Its choices in words."""
         verifiers = [_counted(self.checkers, "checker"), _counted(self.validators, "validator")]
         who = ["trusted"] if self.is_trusted else verifiers
-        partitioned = "partitioned" if self.exchange == "partitioned" and not self.is_trusted else ""
+        partitioned = "partitioned" if self.exchange == "partitioned" else ""
         return ", ".join(filter(None, [*who, self.compression, partitioned, "overlap" * self.overlap]))
 
     def is_no_slower_than(self, other: Design) -> bool:
@@ -85,6 +101,10 @@ class Design:
         shared = ("validators", "exchange", "overlap", "is_trusted")
         is_related = all(getattr(self, field) == getattr(other, field) for field in shared)
         return is_related and self.checkers <= other.checkers and self.lossiness >= other.lossiness
+
+
+def _odds(escape: Fraction) -> Odds:
+    return Odds(float(escape), float(1 - escape))
 
 
 def _counted(count: int, noun: str) -> str:
@@ -127,80 +147,88 @@ class Job:
         """Return the job with some changes, and without its baselines."""
         return finish(self.changed(changes), "job", ()).scenario
 
-    def stake_wei(self, escape: float | Fraction, gain_eth: float) -> int | None:
-        """Return the least stake at which an invalid gradient of this worth is a loss; None if none suffices."""
-        if escape == 1:
-            return None
-        share = self.scenario.contracts.reporter_percent
-        return derive_deposit(round(gain_eth * ETHER), 1 - Fraction(escape), share)
+    def states(self, key: str) -> bool:
+        """Return whether the job's own file has a value at a dotted key."""
+        return value_at(self._tree.value, path_of(key)) is not None
 
-    def deters(self, escape: float | Fraction, gain_eth: float) -> bool:
+    def stake_eth(self, odds: Odds, gain_eth: float) -> float:
+        """Return the least stake at which an invalid gradient of this worth is a loss; infinite if none is.
+
+        A colluding reporter returns its share of a slashed stake.
+        """
+        lost = odds.detection * (1 - self.scenario.contracts.reporter_percent / 100)
+        return gain_eth * odds.escape / lost if lost else math.inf
+
+    def deters(self, odds: Odds, gain_eth: float) -> bool:
         """Return whether the job's own stake makes an invalid gradient of this worth a loss."""
-        stake_wei = self.stake_wei(escape, gain_eth)
-        return stake_wei is not None and stake_wei <= self.scenario.contracts.deposit_wei
+        return bool(self.stake_eth(odds, gain_eth) * ETHER <= self.scenario.contracts.deposit_wei)
+
+    def accepts(self, goal: Goal, odds: Odds) -> bool:
+        """Return whether a goal states limits on the risk, and these odds keep them."""
+        is_rare = goal.escape is None or odds.escape <= goal.escape
+        return goal.accepts_risk and is_rare and (goal.gain_eth is None or self.deters(odds, goal.gain_eth))
 
     def designs(self, goal: Goal) -> dict[Design, Changes]:
-        """Return the verified designs that this job can have, each with the changes that make it."""
-        protocol, learning = self.scenario.protocol, self.scenario.learning
-        stated = protocol.model_fields_set
+        """Return the verified and trusted designs that this job can have, each with the changes that make it."""
+        stated, own = self.scenario.protocol.model_fields_set, self.scenario.learning.compression
         exchanges = [{}] if "exchange" in stated else [{"protocol.exchange": name} for name in EXCHANGES]
         overlapping = [{}] if "overlap" in stated else [{}, {"protocol.overlap": True}]
-        is_compressed = "name" in learning.compression.model_fields_set
-        compressions = {learning.compression.name: {}} if is_compressed else COMPRESSIONS
+        compressions = COMPRESSIONS
+        if "name" in own.model_fields_set:
+            compressions = {"float32" if own.name == "none" else own.name: {}}
         tolerated = {"contracts.assumed_byzantine": self.byzantine}
+        verified = [{**tolerated, **level, **exchange} for level in self._levels(goal) for exchange in exchanges]
         found = {}
-        for level, exchange, compression, overlap in product(
-            self._levels(goal), exchanges, compressions, overlapping
+        for protocol, (lossiness, compression), overlap in product(
+            [*verified, {"protocol.name": TRUSTED}], enumerate(compressions), overlapping
         ):
-            changes = {**tolerated, **level, **exchange, **compressions[compression], **overlap}
-            if design := self._design(changes, compression):
+            changes = {**protocol, **compressions[compression], **overlap}
+            if design := self._design(changes, compression, lossiness):
                 found[design] = changes
         return found
 
-    def _design(self, changes: Changes, compression: str) -> Design | None:
+    def _design(self, changes: Changes, compression: str, lossiness: int) -> Design | None:
         """Return the design that some changes make, unless the job cannot have it."""
         try:
             scenario = self.scenario_with(changes)
         except UserError:  # the job itself is valid, so this combination is not
             return None
         protocol = scenario.protocol
-        if protocol.overlap != overlaps(scenario) or not self._tolerates(scenario):
-            return None
-        checkers = count_checkers(scenario, self.peers, self.byzantine)
         # A job that states overlap has also stated the rounds for it.
         more = rounds_factor(scenario) if "protocol.overlap" in changes else 1
-        if more >= MOST_OVERLAP_GAIN:
+        if more >= MOST_OVERLAP_GAIN or protocol.overlap != overlaps(scenario):
             return None
-        escape = self._escape(checkers, protocol.validators)
+        training = compression, lossiness, protocol.overlap
         rounds = round(protocol.steps * more)
+        if protocol.name == TRUSTED:
+            return Design(0, 0, "whole", *training, Fraction(1), rounds, is_trusted=True)
+        if not self._tolerates(scenario):
+            return None
+        checkers = count_checkers(scenario, self.peers, self.byzantine)
+        escape = self._escape(checkers, protocol.validators)
         return Design(
-            checkers, protocol.validators, protocol.exchange, compression, protocol.overlap, escape, rounds
+            checkers, protocol.validators, protocol.exchange, *training, escape, rounds, is_trusted=False
         )
 
     def _levels(self, goal: Goal) -> Iterator[Changes]:
         """Yield who may verify: powers of two, enough for certainty, and the fewest that the goal accepts."""
         protocol = self.scenario.protocol
         doublings = {2**power for power in range(MOST_DOUBLINGS)}
-        if OF_LEVEL & protocol.model_fields_set:
+        if protocol.model_fields_set.intersection(OF_LEVEL):
             yield {}
         elif protocol.checks:
             yield {"protocol.checks": 0}
             few = range(1, self.byzantine)
-            accepted = [count for count in few if self.accepts(goal, self._escape(count, 0))]
+            accepted = [count for count in few if self.accepts(goal, _odds(self._escape(count, 0)))]
             # Stalling keeps honest checkers out of a step, so the fewest may turn out to be too few.
             yield from ({"protocol.checks": k} for k in few if k in doublings or k in accepted[:2])
             yield {"protocol.checks": "all"}
         else:
             counts = range(1, self.peers // 2)
             possible = [count for count in counts if self._most_byzantine(count) >= self.byzantine]
-            accepted = [count for count in possible if self.accepts(goal, self._escape(0, count))]
+            accepted = [count for count in possible if self.accepts(goal, _odds(self._escape(0, count)))]
             chosen = {VALIDATORS * doubling for doubling in doublings} | {*accepted[:2], *possible[-1:]}
             yield from ({"protocol.validators": count} for count in possible if count in chosen)
-
-    def accepts(self, goal: Goal, escape: float | Fraction) -> bool:
-        """Return whether a goal states limits on the risk, and this probability of an escape keeps them."""
-        is_rare = goal.escape is None or float(escape) <= goal.escape
-        return goal.accepts_risk and is_rare and (goal.gain_eth is None or self.deters(escape, goal.gain_eth))
 
     def _escape(self, checkers: int, validators: int) -> Fraction:
         rounds = self.scenario.learning.local_steps

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from simdfl.execution.sweep import Done
-from simdfl.planning.designs import Changes, Design, Job
+from simdfl.planning.designs import Changes, Design, Job, Odds
 from simdfl.planning.goal import Goal
+from simdfl.results.metrics.overhead import MOSTLY
 from simdfl.scenario import Scenario
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import RunResult
@@ -18,6 +20,7 @@ CALM = "calm"
 TRIAL_STEPS = {CALM: 4, "flood": 4, "sabotage": 4, "pump": 11}
 """The trials of a design in their order: without attackers, and under the strongest strategies of ``staller``.
 A trial's first step is not measured, and a cycle of ``pump`` has ten."""
+SCHEDULES = ("learning.optimiser.schedule", "learning.local_steps.optimiser.schedule")
 PARTS = {"compute_s": "Computing", "traffic_s": "Sending", "chain_s": "Waiting for blocks"}
 HOUR_S = 3600
 HANDICAP = 0.01
@@ -32,18 +35,33 @@ def trials_of(design: Design) -> tuple[str, ...]:
 
 def trial_scenario(job: Job, design: Design, changes: Changes, trial: str) -> Scenario:
     """Return the first rounds of a design, with the trial's attackers in place of the job's."""
-    stallers = {"name": "staller", "count": job.byzantine, "params": {"strategy": trial}}
+    stallers = 0 if trial == CALM else job.byzantine
+    contribution = job.scenario.contracts.contribution
     shortened = {
-        "protocol.steps": TRIAL_STEPS[trial],
-        "adversaries": [] if trial == CALM or not job.byzantine else [stallers],
+        "protocol.steps": max(TRIAL_STEPS[trial], contribution.every if contribution else 0),
+        "adversaries": [{"name": "staller", "count": stallers, "params": {"strategy": trial}}]
+        if stallers
+        else [],
+        "faults": list(_lasting_faults(job.scenario, job.peers - stallers)),
         "turns": [],
         "membership": [],
         "baselines": {},
         "beacon.group": "ideal",  # the same bytes and durations, quickly computed
         "output.audit": False,
+        **{f"{key}.name": "constant" for key in SCHEDULES if job.states(key)},  # a warm-up would not fit
     }
     scenario = job.scenario_with({**changes, **shortened})
     return unverified_twin(scenario) if design.is_trusted else scenario
+
+
+def _lasting_faults(scenario: Scenario, honest: int) -> Iterator[dict[str, Any]]:
+    """Yield the groups whose fault lasts for the whole job, as far as there are `honest` peers for them."""
+    for group in scenario.faults:
+        size = min(group.size(scenario.peers.count), honest)
+        if size and not group.start_step and group.stop_step is None:
+            honest -= size
+            members = {"count": size} if group.peers is None else {"peers": list(group.peers[:size])}
+            yield {"name": group.name, "params": dict(group.params), "period": group.period, **members}
 
 
 @dataclass(frozen=True)
@@ -52,14 +70,16 @@ class Estimate:
 
     Parameters
     ----------
+    odds : Odds
+        The worst of any trial.
     round_s, stalled_round_s : float
         Time for each applied update, calm and under the slowest attack; infinite if the job gives up.
     attack : str
         The strategy of that attack; empty if none slows the job.
     worst_round_s : float
         The run's bound on any attack, ``worst_step_s``.
-    escape : float
-        The highest probability, in any trial, that an invalid gradient stays in the model.
+    gap : str
+        The ``guarantee_gap`` of the trial with the worst odds.
     parts_s : dict
         How long a calm round computes, sends and waits for blocks.
     failure : str
@@ -67,13 +87,14 @@ class Estimate:
     """
 
     design: Design
+    odds: Odds
     round_s: float = 0.0
     stalled_round_s: float = 0.0
     attack: str = ""
     worst_round_s: float = math.nan
     setup_s: float = 0.0
     fees_eth: float = 0.0
-    escape: float = 0.0
+    gap: str = ""
     parts_s: Mapping[str, float] = field(default_factory=dict)
     failure: str = ""
 
@@ -92,34 +113,42 @@ class Estimate:
     @property
     def risk(self) -> tuple[float, bool]:
         """Its rank in safety. What an attack adds to the escapes differs by chance, so only certainty counts."""
-        return float(self.design.escape), self.escape > 0
+        return float(self.design.escape), self.odds.escape > 0
 
     @property
     def handicap(self) -> float:
         """The factor on its time and cost when it is compared with another design."""
-        return 1 + HANDICAP * (self.design.lossiness + self.design.overlap + (self.escape > 0))
+        return 1 + HANDICAP * (self.design.lossiness + self.design.overlap + (self.odds.escape > 0))
 
 
 def estimate(design: Design, trials: Mapping[str, Done]) -> Estimate:
     """Return what follows from the finished trials of a design, the calm one among them."""
     calm = trials[CALM]
     round_s = _round_s(calm)
-    if math.isinf(round_s):
-        failure = calm["reason"] or "it applies no update"
-        return Estimate(design, math.inf, math.inf, escape=1.0, failure=failure)
+    if math.isinf(round_s) or (calm["figures"].get("timeout_share") or 0) > MOSTLY:
+        failure = calm["reason"] or "its rounds apply no update, or end only by their deadline"
+        return Estimate(design, Odds(1.0, 0.0), math.inf, math.inf, failure=failure)
     slowest = max(trials, key=lambda trial: _round_s(trials[trial]))
-    escapes = (done["figures"].get("escape_probability") or 0.0 for done in trials.values())
+    riskiest = max(
+        (done["figures"] for done in trials.values()), key=lambda figures: _odds(design, figures).escape
+    )
     return Estimate(
         design,
+        _odds(design, riskiest),
         round_s,
         _round_s(trials[slowest]),
         attack="" if slowest == CALM else slowest,
         worst_round_s=calm["figures"]["worst_step_s"] or math.nan,
         setup_s=max(0.0, calm["steps"][0]["finished_s"] - round_s),
         fees_eth=_fees_eth(calm, design.rounds),
-        escape=max(float(design.escape), *escapes),
+        gap=riskiest.get("guarantee_gap") or "",
         parts_s={words: calm["figures"][figure] or 0.0 for figure, words in PARTS.items()},
     )
+
+
+def _odds(design: Design, figures: Mapping[str, Any]) -> Odds:
+    escape, detection = figures.get("escape_probability"), figures.get("detection_probability")
+    return design.odds if escape is None or detection is None else Odds(escape, detection)
 
 
 def _round_s(done: Done) -> float:

@@ -30,7 +30,6 @@ from simdfl.scenario.parsing.yaml_text import dump
 from simdfl.scenario.private_data import has_private_data
 from simdfl.simulation.idle_settings import refuse_idle
 from simdfl.support.folders import write_whole
-from simdfl.units import ETHER
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -77,7 +76,7 @@ class Plan:
 
 
 def _row(advice: Advice, one: Estimate) -> dict[str, Any]:
-    design, stake_wei = one.design, advice.stake_wei(one)
+    design, stake_eth = one.design, advice.stake_eth(one)
     cost = one.cost(advice.job, advice.goal) if advice.goal.has_prices else (math.nan, math.nan)
     return {
         "design": design.name,
@@ -93,8 +92,8 @@ def _row(advice: Advice, one: Estimate) -> dict[str, Any]:
         "cost": cost[0],
         "stalled_cost": cost[1],
         "fees_eth": one.fees_eth,
-        "escape_probability": one.escape,
-        "stake_eth": math.nan if stake_wei is None else stake_wei / ETHER,
+        "escape_probability": one.odds.escape,
+        "stake_eth": math.nan if math.isinf(stake_eth) else stake_eth,
     }
 
 

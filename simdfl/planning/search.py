@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from fractions import Fraction
 
+from simdfl.errors import UserError
+from simdfl.execution.result_cache import has_failed
 from simdfl.execution.sweep import Done
 from simdfl.planning.designs import Changes, Design, Job
 from simdfl.planning.estimates import CALM, Estimate, estimate, trial_scenario, trials_of
@@ -27,28 +28,31 @@ class Search:
     Attributes
     ----------
     candidates : dict
-        The changes that make each design; for a trusted one, those of a design whose twin it is.
+        The changes that make each design.
     """
 
     def __init__(self, job: Job, goal: Goal, simulate: Simulate) -> None:
         self._job, self._goal, self._simulate = job, goal, simulate
-        verified = job.designs(goal)
-        self.candidates: dict[Design, Changes] = verified | _twins(verified)
+        self.candidates: dict[Design, Changes] = job.designs(goal)
         self._done: dict[Design, dict[str, Done]] = {design: {} for design in self.candidates}
 
-    @property
-    def runs(self) -> int:
-        """How many trials are done."""
-        return sum(map(len, self._done.values()))
-
     def front(self) -> list[Estimate]:
-        """Return the designs that no other beats, with all their trials, the best trusted one among them."""
+        """Return the designs that no other beats, with all their trials, the best trusted one among them.
+
+        Raises
+        ------
+        UserError
+            For a mistake in the job that shows only when a run is assembled.
+        """
         fewest_bits = max(design.lossiness for design in self.candidates)
         wave = [design for design in self.candidates if design.lossiness == fewest_bits]
         while wave:
             self.advance(wave)
             front = unbeaten(self.estimates(), self._job, self._goal)
             wave = [one.design for one in front if self._next_trial(one.design)]
+        calm = [trials[CALM] for design, trials in self._done.items() if trials and not design.is_trusted]
+        if all(map(has_failed, calm)):
+            raise UserError(calm[0]["reason"])
         return front
 
     def advance(self, designs: Iterable[Design]) -> None:
@@ -78,17 +82,11 @@ class Search:
         if not self._next_trial(design):
             return measured[design]
         faster = [one for one in measured.values() if one.design.is_no_slower_than(design) and not one.failure]
-        slowest = max(faster, key=lambda one: one.round_s, default=Estimate(design))
-        calm = measured.get(design) or replace(slowest, design=design, escape=float(design.escape))
+        slowest = max(faster, key=lambda one: one.round_s, default=Estimate(design, design.odds))
+        calm = measured.get(design) or replace(slowest, design=design, odds=design.odds)
         return replace(
             calm, stalled_round_s=max([calm.stalled_round_s, *(one.stalled_round_s for one in faster)])
         )
-
-
-def _twins(verified: Mapping[Design, Changes]) -> dict[Design, Changes]:
-    """Return a trusted design for each compression, with and without overlap."""
-    trusting = {"checkers": 0, "validators": 0, "exchange": "whole", "escape": Fraction(1), "is_trusted": True}
-    return {replace(design, **trusting): changes for design, changes in verified.items()}  # type: ignore[arg-type]
 
 
 def unbeaten(estimates: Iterable[Estimate], job: Job, goal: Goal) -> list[Estimate]:
@@ -99,7 +97,7 @@ def unbeaten(estimates: Iterable[Estimate], job: Job, goal: Goal) -> list[Estima
 
     def counts(one: Estimate) -> tuple[float, ...]:
         prices = (one.handicap * count for count in (*one.hours, *one.cost(job, goal)))
-        return *one.risk, not job.accepts(goal, one.escape), *prices
+        return *one.risk, not job.accepts(goal, one.odds), *prices
 
     def beats(one: Estimate, other: Estimate) -> bool:
         is_rival = one.design.is_trusted == other.design.is_trusted

@@ -60,6 +60,8 @@ class Formula:
         }
         figures |= {"fees_eth": gas * GAS_ETH, "compute_s": (checkers + 1) * self.gradient_s}
         figures |= {"traffic_s": bits * self.bit_s, "chain_s": 0.0}
+        if is_verified and not protocol.rollback_steps:
+            figures |= {"escape_probability": 1.0, "detection_probability": 1.0, "guarantee_gap": "no_rollbacks"}
         steps = [
             {"finished_s": SETUP_S + step * round_s, "gas": FIXED_GAS / 2 + step * ROUND_GAS}
             for step in range(1, protocol.steps + 1)

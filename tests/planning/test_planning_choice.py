@@ -6,6 +6,7 @@ from math import comb
 import numpy as np
 import pytest
 
+from simdfl.errors import UserError
 from simdfl.planning.plan import Plan
 from tests.planning.made_up import Formula, advise
 
@@ -68,12 +69,31 @@ def test_the_stake_of_32_eth_deters_up_to_a_gain(gain_eth, checkers):
     assert advise(Formula(bit_s=1), PLAIN, gain_eth=gain_eth).recommended.design.checkers == checkers
 
 
+def test_without_rollbacks_a_convicted_cheat_keeps_its_gain():
+    """Every cheat is convicted, and loses three quarters of its stake."""
+    advice = advise(changes={"protocol.rollback_steps": 0, "protocol.checks": "all", **PLAIN}, gain_eth=3)
+    assert advice.stake_eth(advice.recommended) == pytest.approx(4)
+
+
+def test_the_best_trusted_design_overlaps_although_validators_cannot():
+    advice = advise(Formula(bit_s=20), {"protocol.checks": 0})
+    assert (advice.recommended.design.overlap, advice.trusted.design.name) == (False, "trusted, 3 bits, overlap")
+
+
+def test_what_the_job_states_is_no_concession():
+    advice = advise(changes={"learning.compression": "int8", "protocol.overlap": True})
+    assert not any("quality" in sentence for sentence in advice.sentences)
+    assert (
+        advise(changes={"learning.compression": "none", **PLAIN}).recommended.design.name == "3 checkers, float32"
+    )
+
+
 def test_an_attack_that_costs_a_design_its_certainty_costs_it_the_choice():
     class Leaky(Formula):
         def done(self, scenario):
             done = super().done(scenario)
             if scenario.adversaries and scenario.protocol.exchange == "whole":
-                done["figures"]["escape_probability"] = 0.2
+                done["figures"] |= {"escape_probability": 0.2, "detection_probability": 0.8}
             return done
 
     assert advise(Leaky(), {"protocol.overlap": False}).recommended.design.exchange == "partitioned"
@@ -90,6 +110,8 @@ def test_an_attack_that_costs_a_design_its_certainty_costs_it_the_choice():
         (PLAIN, {"budget": 1, "device_hour": 1}, ["also costs at most 1", "Even the best trusted design"]),
         ({"learning.privacy.data": "private", "peers.count": 15}, {"escape": 0.01}, ["need public data"]),
         ({"protocol.checks": 1, **PLAIN}, {"gain_eth": 900}, ["a stake of 240 ETH", "Leave protocol.checks out"]),
+        ({"protocol.checks": 0}, {"escape": 0.1}, ["Leave protocol.checks out"]),
+        ({"protocol.rollback_steps": 0, **PLAIN}, {"escape": 0}, ["undo nothing", "protocol.rollback_steps out"]),
     ],
 )
 def test_if_no_design_fits_the_advice_says_what_stands_in_the_way(changes, goal, words):
@@ -105,6 +127,14 @@ def test_a_design_that_attackers_can_stop_fits_only_a_calm_job():
     assert "for ever" in repr(Plan(advice, None))
 
 
-def test_if_no_trial_runs_the_advice_gives_the_reason():
-    advice = advise(lambda jobs: {key: {"outcome": "failed", "reason": "no gas"} for key in jobs}, PLAIN)
-    assert "no gas" in repr(Plan(advice, None))
+def ending(outcome):
+    return lambda jobs: {key: {"outcome": outcome, "reason": "no gas"} for key in jobs}
+
+
+def test_if_every_trial_aborts_the_advice_gives_the_reason():
+    assert "no gas" in repr(Plan(advise(ending("aborted"), PLAIN), None))
+
+
+def test_a_mistake_that_only_the_trials_find_is_an_error():
+    with pytest.raises(UserError, match="no gas"):
+        advise(ending("failed"), PLAIN)

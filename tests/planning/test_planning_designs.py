@@ -6,12 +6,14 @@ from math import comb
 import pytest
 
 from simdfl.errors import UserError
+from simdfl.planning.estimates import TRIAL_STEPS, trial_scenario
 from simdfl.planning.goal import Goal
+from simdfl.simulation import build
 from tests.planning.made_up import job_of
 
 
 def designs(changes=None, **goal):
-    return list(job_of(changes).designs(Goal(**goal)))
+    return [one for one in job_of(changes).designs(Goal(**goal)) if not one.is_trusted]
 
 
 def test_checkers_double_up_to_certainty_and_escape_as_the_urn_says():
@@ -46,6 +48,33 @@ def test_private_data_leave_as_many_validators_as_the_attackers_allow():
 
 def test_validators_are_no_design_where_they_would_lower_the_tolerance():
     assert not any(one.validators for one in designs({"contracts.assumed_byzantine": None}))
+
+
+def trials(changes):
+    job = job_of(changes | {"protocol": {"checks": "all", "exchange": "whole", "overlap": False}})
+    design, making = next(iter(job.designs(Goal()).items()))
+    return {trial: trial_scenario(job, design, making, trial) for trial in TRIAL_STEPS}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"learning.optimiser.schedule": {"name": "cosine", "params": {"warm_up": 100}}},
+        {"learning.local_steps": {"count": 2, "optimiser.schedule": {"name": "cosine", "params.warm_up": 100}}},
+        {"contracts.contribution.percent": 20},
+        {"faults": [{"name": "straggler", "fraction": 1.0}]},
+    ],
+    ids=["warm-up", "local warm-up", "contributions", "all are faulty"],
+)
+def test_what_needs_a_long_job_or_all_peers_fits_into_the_trials(changes):
+    assert len(build(trials(changes)["flood"]).honest) == 10
+
+
+def test_only_lasting_faults_are_in_a_trial():
+    faults = [{"name": "crash", "count": 1, "start_step": 2}, {"name": "straggler", "peers": [4, 7]}]
+    [group] = trials({"faults": faults})["calm"].faults
+    assert (group.name, group.peers) == ("straggler", (4, 7))
 
 
 @pytest.mark.parametrize(

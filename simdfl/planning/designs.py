@@ -178,7 +178,7 @@ class Job:
             compressions = {"float32" if own.name == "none" else own.name: {}}
         tolerated = {"contracts.assumed_byzantine": self.byzantine}
         verified = [{**tolerated, **level, **exchange} for level in self._levels(goal) for exchange in exchanges]
-        found = {}
+        found: dict[Design, Changes] = {}
         for protocol, (lossiness, compression), overlap in product(
             [*verified, {"protocol.name": TRUSTED}], enumerate(compressions), overlapping
         ):

@@ -205,7 +205,9 @@ class Network(Section):
         description="Whom a peer connects to: any other (direct), or only its neighbours, who relay (overlay).",
     )
     loss: float = Field(default=0.0, ge=0, lt=1, description="Probability that a packet is lost and resent.")
-    host: HostConfig = Field(default_factory=HostConfig, description="The time that hosts take for messages.")
+    host: Annotated[HostConfig, LIVE] = Field(
+        default_factory=HostConfig, description="The time that hosts take for messages."
+    )
     server: ServerConfig | None = Field(
         default=None, description="The server or store; null: in the most central region, at 10 Gbit/s."
     )

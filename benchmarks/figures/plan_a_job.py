@@ -12,6 +12,7 @@ from matplotlib.figure import Figure
 import simdfl
 from benchmarks.figures.claim import markdown
 from simdfl.planning.picture import designs_figure
+from simdfl.support.formatting import number
 
 PAGE = "run/plan-a-job"
 TRIALS = 1
@@ -46,22 +47,19 @@ def draw(table: pd.DataFrame) -> Figure:
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
     """Return what stands between this figure's markers in ``docs/run/plan-a-job.md``."""
-    headings = ["design", "round", "stalled round", "job", "cost", "escapes", "stake"]
+    headings = ["design", "calm round", "stalled round", "job", "cost", "escapes", "stake"]
     rows = [_cells(design) for design in table.to_dict("records")]
     return {"job": f"```yaml\n{JOB}```", "designs": markdown(headings, rows)}
 
 
 def _cells(row: dict[Any, Any]) -> list[str]:
-    name = f"**{row['design']}**" if row["is_recommended"] else row["design"]
-    calm = f"{row['round_s']:,.0f} s"
-    if row["is_trusted"]:
-        return [name, calm, "–", f"{row['hours']:.0f} h", f"{round(row['cost'], -1):,.0f}", "100 %", "–"]
+    stake = f"{number(row['stake_eth'])} ETH" if row["stake_eth"] else "any"
     return [
-        name,
-        calm,
-        f"{row['stalled_round_s']:,.0f} s",
-        f"{row['hours']:.0f} to {row['stalled_hours']:.0f} h",
-        f"{round(row['cost'], -1):,.0f} to {round(row['stalled_cost'], -1):,.0f}",
-        f"{100 * row['escape_probability']:.2g} %",
-        f"{row['stake_eth']:.2g} ETH" if row["stake_eth"] else "any",
+        f"**{row['design']}**" if row["is_recommended"] else row["design"],
+        f"{row['round_s']:,.0f} s",
+        "–" if row["is_trusted"] else f"{row['stalled_round_s']:,.0f} s",
+        f"{row['expected_hours']:.0f} h",
+        f"{row['expected_cost']:,.0f}",
+        f"{100 * row['escape_probability']:.3g} %",
+        "–" if row["is_trusted"] else stake,
     ]

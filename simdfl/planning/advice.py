@@ -114,30 +114,28 @@ class Advice:
     @property
     def sheet(self) -> Sheet:
         """The unbeaten designs, and the best trusted one."""
-        money = "cost" if self.goal.has_prices else "fees"
-        headings = ("design", "round", "stalled round", "job", money, "escapes", "stake")
+        money = "cost" if self.goal.has_prices else "fees, ETH"
+        headings = ("design", "calm round, s", "stalled round, s", "hours", money, "escapes", "stake, ETH")
         note = (
-            f"{RECOMMENDED} recommended. "
+            f"{RECOMMENDED} Recommended. "
             * bool(self.recommended)
-            + "A range goes from a calm job to one under the slowest attack found. An invalid gradient escapes "
-            f"with this probability, and the stake makes one that is worth {self._gain_eth:g} ETH a loss."
+            + f"The hours are the whole job's{self._assuming}. An invalid gradient escapes with this "
+            f"probability, and the stake makes one that is worth {self._gain_eth:g} ETH a loss."
         )
         numeric = (False, *[True] * (len(headings) - 1))
         return Sheet("designs", "Unbeaten designs", headings, list(map(self._cells, self.shown)), numeric, note)
 
     def _cells(self, one: Estimate) -> tuple[str, ...]:
         mark = f" {RECOMMENDED}" if one is self.recommended else ""
-        stalled = f"{_duration(one.stalled_round_s)} ({one.attack})" if one.attack else _duration(one.round_s)
-        has_prices = self.goal.has_prices
         stake_eth = self.stake_eth(one)
         return (
             one.design.name + mark,
-            _duration(one.round_s),
-            "–" if one.design.is_trusted else stalled,
-            f"{_range(*one.hours)} h",
-            _range(*one.cost(self.job, self.goal)) if has_prices else f"{one.fees_eth:.2g} ETH",
+            _amount(one.round_s),
+            "–" if one.design.is_trusted else _amount(one.stalled_round_s),
+            _amount(self.hours(one)),
+            _amount(self.cost(one) if self.goal.has_prices else one.fees_eth),
             _risk(one.odds.escape),
-            "–" if math.isinf(stake_eth) else f"{number(stake_eth)} ETH" if stake_eth else "any",
+            "–" if math.isinf(stake_eth) else number(stake_eth) if stake_eth else "any",
         )
 
     # ---- the sentences
@@ -155,6 +153,9 @@ class Advice:
         design, steps = chosen.design, self.job.scenario.protocol.steps
         yield f"Use {design.name}. It is the fastest design that {listed(self._on_safety | self._on_price)}."
         yield f"It {self._price(chosen)}{self._assuming}. {self._bottleneck(chosen)}"
+        if chosen.attack:
+            slowdown = chosen.stalled_round_s / chosen.round_s
+            yield f"The slowest attack found, {chosen.attack}, makes a round {_amount(slowdown)} times as long."
         if design.rounds != steps:
             yield f"That allows for {design.rounds:,} rounds in place of {steps:,}, as overlap learns slower."
         if self.trusted:
@@ -231,13 +232,8 @@ def _duration(seconds: float) -> str:
     return "for ever" if math.isinf(seconds) else format_duration(seconds)
 
 
-def _range(calm: float, stalled: float) -> str:
-    """Return two numbers, or one if they look the same.
-
-    >>> _range(8.0, 12.34), _range(8.0, 8.001), _range(8.0, math.inf)
-    ('8.00–12.3', '8.00', '8.00–∞')
-    """
-    return "–".join(dict.fromkeys("∞" if math.isinf(end) else number(end) for end in (calm, stalled)))
+def _amount(value: float) -> str:
+    return "∞" if math.isinf(value) else number(value)
 
 
 def _risk(probability: float) -> str:

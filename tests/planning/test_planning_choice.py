@@ -124,7 +124,8 @@ def test_a_design_that_attackers_can_stop_fits_only_a_calm_job():
     assert advise(Formula(stops=True), PLAIN).recommended is None
     advice = advise(Formula(stops=True), PLAIN, stalling=0)
     assert advice.recommended.design.checkers == 3
-    assert "for ever" in repr(Plan(advice, None))
+    assert "∞ times as long" in " ".join(advice.sentences)
+    assert "∞" in repr(Plan(advice, None))
 
 
 def ending(outcome):

@@ -82,6 +82,9 @@ def read_answers(text: str) -> Iterator[Answer | Unclear]:
     header = rows[head][1] if heads else []
     aligned = [cells for _, cells in rows[head + 1 :] if len(cells) == len(header)]
     answering = {at for cells in aligned for at, cell in enumerate(cells) if _search(cell)}
+    titles = [re.sub(r"[\d\W]", "", title.lower()) for title in header]  # "Answer 2" is like "Answer 1"
+    of_answers = {titles[at] for at in answering if HEADING.search(titles[at])}
+    answering |= {at for at, title in enumerate(titles) if title in of_answers}
     for line, cells in rows[head + 1 :]:
         is_comment = cells[0].startswith("#") and not ATTEMPT.search(", ".join(cells))
         if cells != header and not is_comment:
@@ -98,7 +101,10 @@ def _one_answer_each(
     """
     lead, *answers = _split_before_answers("\0".join(cells))
     given = [at for at, cell in enumerate(cells) if cell and (at in answering or ATTEMPT.search(cell))]
-    is_aligned = len(cells) == len(header) and len(answers) == sum(len(BEGINNING.findall(cell)) for cell in cells)
+    begun = [found[0] for cell in cells for found in BEGINNING.finditer(cell)]
+    # Without a header, a name may follow the answers if their own commas have not split them.
+    is_name_last = not lead and all("," in beginning for beginning in begun)
+    is_aligned = (len(cells) == len(header) if header else is_name_last) and len(answers) == len(begun)
     if is_aligned and given and (len(answers) > 1 or len(given) > 1):
         others = [cell for at, cell in enumerate(cells) if at not in given]
         for at in given:
@@ -124,13 +130,23 @@ def _rows(text: str, delimiter: str) -> Iterator[tuple[int, list[str]]]:
     last = 0
     for row in rows:
         line, last = last + 1, rows.line_num
-        cells = [" ".join(cell.replace("\u200b", "").split()) for cell in row]
+        cells = [_in_one_line(cell.replace("\u200b", "")) for cell in row]
         if re.search(r"\w", "".join(cells)):
             yield line, cells
 
 
+def _in_one_line(cell: str) -> str:
+    """Join a cell's lines. A line after an answer need not belong to it, so a ¶ leaves both to the lecturer."""
+    text = ""
+    for line in filter(None, (" ".join(line.split()) for line in cell.splitlines())):
+        is_unsure = not BEGINNING.match(line) and _search(_split_before_answers(text)[-1])
+        text += f" ¶ {line}" if is_unsure else f" {line}"
+    return text.strip()
+
+
 def _delimiter(text: str) -> str:
     """Return what separates columns. Answers have commas of their own, so a comma is the last choice."""
+    text = re.sub(r'"[^"]*"', lambda quoted: quoted[0].replace("\n", " "), text)  # a cell's lines are one row
     lines = [line for line in text.split("\n") if _search(line)] or text.split("\n")[:1]
     for delimiter in "\t;|":
         split = [cells for line in lines for _, cells in _rows(line, delimiter) if len(cells) > 1]

@@ -29,7 +29,7 @@ function render() {
   keepingFocus(document.body, () => {
     document.body.classList.toggle("inside", Boolean(page.view));
     redraw("rules", [settings, named, lesson, asks, turn, hidden], () => [drawRules, drawTabs].forEach((drawPart) => drawPart()));
-    redraw("lesson", [lesson, settings.exercise, settings.seed, answers.lines().length], drawLesson);
+    redraw("lesson", [lesson, settings.exercise, studentsSeed(), hidden, answers.lines().length], drawLesson);
     drawHandIn();
     askForView();
     drawFutures();
@@ -80,7 +80,7 @@ function askAgain() {
 // ---- what a student takes away
 
 function drawHandIn() {
-  const line = answers.line(state.lesson, state.settings.seed) ?? "";
+  const line = answers.line(state.lesson, studentsSeed()) ?? "";
   byId("hand-in").hidden = !line;
   redraw("hand-in", line, () => {
     byId("line").textContent = line;

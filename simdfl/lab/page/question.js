@@ -36,7 +36,7 @@ function begin(guess = "") {
 }
 
 function solve(answer = "") {
-  if (answer) answers.give(state.lesson, state.settings.seed, answer);
+  if (answer && !answers.of(state.lesson, state.settings.seed)) answers.give(state.lesson, state.settings.seed, answer);
   wantsToPlay = true;
   const { step, phase } = time.place();
   move({ asks: false, step, phase });

@@ -91,7 +91,8 @@ function choose(key, value) {
   const settings = { ...next, ...Object.fromEntries(standIns.map((other) => [other, chosen[other]])) };
   const { turn } = state, staysPossible = turn && turn.peer < next.peers && turn.step < next.steps && (view || canTurn(turn, next));
   const place = view ? inside.effectOf(key) : BEGINNING;
-  goTo({ settings, asks: false, turn: staysPossible ? turn : null, ...place }, { plays: !view });
+  const mine = key === "seed" && state.lesson ? studentsSeed() : state.mine;
+  goTo({ settings, mine, asks: false, turn: staysPossible ? turn : null, ...place }, { plays: !view });
 }
 
 function standInsInWords() {
@@ -125,13 +126,14 @@ function drawTabs() {
 
 function drawLesson() {
   // The student's seed goes along from lesson to lesson.
-  const { lesson, settings: { exercise, seed } } = state;
-  const question = (number) => `#lesson=${number}${seed === rulesOfLesson(number).seed ? "" : `&seed=${seed}`}`;
+  const { lesson, settings: { exercise } } = state, seed = studentsSeed();
+  const hide = state.hidden.length ? `&hide=${state.hidden.map(encodeURIComponent).join(",")}` : "";
+  const question = (number) => `#lesson=${number}${seed === rulesOfLesson(number).seed ? "" : `&seed=${seed}`}${hide}`;
   const titles = Object.entries(LAB.lessons).map(([number, { title }]) => [number, `Lesson ${number}: ${title}`]);
   const list = make("select", { id: "lessons", "aria-label": "Lesson", onchange: ({ target }) => { location.hash = question(target.value); } },
     ...(lesson ? [] : [new Option("Lessons", "", true, true)]),
     ...titles.map(([number, title]) => new Option(title, number, false, number === lesson)));
-  const other = make("a", { id: "other-part", href: exercise ? question(lesson) : `#exercise=${lesson}&seed=${seed}` }, exercise ? "Question" : "Exercise");
+  const other = make("a", { id: "other-part", href: exercise ? question(lesson) : `#exercise=${lesson}&seed=${seed}${hide}` }, exercise ? "Question" : "Exercise");
   const mine = make("button", { type: "button", id: "my-answers", class: "plain", onclick: showAnswers }, "My answers");
   const name = titles.length > 1 ? list : make("span", {}, Object.fromEntries(titles)[lesson] ?? "");
   byId("lesson").replaceChildren(name, ...(lesson ? [other] : []), ...(answers.lines().length ? [mine] : []));

@@ -3,6 +3,7 @@
 //
 // settings  the rules as they were chosen; `named` are those that the address spells out
 // lesson    its number as text, or null
+// mine      the student's seed while "new draw" has given a lesson's run another one, or null
 // asks      whether an exercise still waits for its answer
 // turn      { peer, becomes, step } of the second future, or null
 // step      with `phase` in a run and the stage `at` in a view, the moment; null before anything has begun
@@ -24,6 +25,7 @@ let wantsToPlay = false; // as soon as the runs are there
 const typed = (key, value) => (typeof LAB.settings[key] === "number" ? Number(value) : value);
 const turnName = ({ peer, becomes, step }) => `${peer}.${becomes}.${step}`;
 const isLesson = (number) => Object.hasOwn(LAB.lessons, number);
+const studentsSeed = () => state.mine ?? state.settings.seed;
 const rulesOfLesson = (lesson) => ({ ...LAB.settings, ...LAB.lessons[lesson]?.settings });
 
 function rulesOfExercise(exercise, seed) {
@@ -36,14 +38,14 @@ function readAddress(hash) {
   if (!asked.some(([key]) => isRule(key) || ["lesson", "turn"].includes(key))) asked.push(...new URLSearchParams(LAB.start));
   const lesson = asked.find(([key, value]) => key === "lesson" && isLesson(value))?.[1] ?? null;
   const found = {
-    settings: rulesOfLesson(lesson), named: Object.keys(LAB.lessons[lesson]?.settings ?? {}), lesson, asks: false,
+    settings: rulesOfLesson(lesson), named: Object.keys(LAB.lessons[lesson]?.settings ?? {}), lesson, mine: null, asks: false,
     turn: null, step: null, phase: null, at: 0, show: [], hidden: [], chosen: {}, unknown: [],
   };
   for (const [key, value] of asked) {
     const turn = /^(\d{1,9})\.(lies|crashes|leaves|keeps)\.(\d{1,9})$/.exec(value);
     if (key === "turn" && turn) found.turn = { peer: Number(turn[1]), becomes: turn[2], step: Number(turn[3]) };
     else if (key === "step" && value === "setup") found.step = SETUP;
-    else if (["step", "at"].includes(key) && /^\d{1,9}$/.test(value)) found[key] = Number(value);
+    else if (["step", "at", "mine"].includes(key) && /^\d{1,9}$/.test(value)) found[key] = Number(value);
     else if (key === "phase" && /^[a-z]+$/.test(value)) found.phase = value;
     else if (key === "asks") found.asks = value === "1";
     else if (key === "show") found.show = SWITCHES.filter((name) => value.split(",").includes(name));
@@ -68,7 +70,7 @@ function inExercise(found) {
   return { ...found, settings, named: ["seed"], lesson: String(exercise), asks, step, turn: asks ? null : found.turn };
 }
 
-function addressOf({ settings, named, lesson, asks, turn, step, phase, at, show, hidden, chosen }) {
+function addressOf({ settings, named, lesson, mine, asks, turn, step, phase, at, show, hidden, chosen }) {
   const own = rulesOfLesson(lesson), isExercise = isLesson(settings.exercise);
   const keys = isExercise ? ["exercise", "seed", ...(settings.view === "run" ? [] : ["view"])]
     : Object.keys(settings).filter((key) => named.includes(key) || settings[key] !== own[key]);
@@ -77,6 +79,7 @@ function addressOf({ settings, named, lesson, asks, turn, step, phase, at, show,
     v: VERSION,
     lesson: isExercise ? null : lesson,
     ...Object.fromEntries(keys.map((key) => [key, encodeURIComponent(settings[key])])),
+    mine: isExercise ? null : mine,
     asks: asks && step !== null ? 1 : null,
     turn: turn && turnName(turn),
     hide: hidden.map(encodeURIComponent).join(",") || null,

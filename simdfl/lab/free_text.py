@@ -31,8 +31,8 @@ HARMLESS = """
     rounds s since so st nd rd th step steps that the then they think to was were will would nobody x ×
 """
 """Words that change no answer's meaning, or that :func:`read_answer` reads in every exercise."""
-TOKEN = re.compile(r"[^\W\d_]+(?:['’]t)?|[-–−](?=\d)|!=|[^\w\s,;:.#=&+()!'’\"“”→–—%-]")
-"""A word, a minus or the dash of a range, or a sign that is no punctuation."""
+TOKEN = re.compile(r"[^\W\d_]+(?:['’]t)?|[-–−](?=\d)|(?<=\d) (?:[-–]|to) (?=\d)|!=|[^\w\s,;:.#=&+()!'’\"“”→–—%-]")
+"""A word, a minus, what joins the ends of a range, or a sign that is no punctuation."""
 DENIED = re.compile(r"(?<!if )\bnot (?:peers? )?\d")
 
 

@@ -86,6 +86,33 @@ def test_a_guess_outlasts_a_reload_and_a_view_and_answers_can_be_deleted(visit) 
     visit(play)
 
 
+def test_a_new_draw_keeps_the_students_seed_and_the_lecturers_hidden_rules(visit) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{ADDRESS}#exercise=1&seed=7&hide=send", CHOICE)
+        line = f"lesson 1, seed 7: {await tab.text(CHOICE)}"
+        await tab.click(CHOICE)
+        await tab.click("#other-part")
+        await tab.until("document.querySelector('#other-part').innerText === 'Exercise'")
+        await tab.click(CHOICE)
+        await tab.click("#anew")
+        await tab.reload()
+        await tab.until(SETTLED)
+        assert await tab.text("#line") == line
+        assert await tab.run("document.querySelector('#other-part').hash") == "#exercise=1&seed=7&hide=send"
+
+    visit(play)
+
+
+def test_the_first_answer_stands_if_another_tab_has_given_it(visit) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{ADDRESS}#exercise=1&seed=1", CHOICE)
+        await tab.run("localStorage.setItem('simdfl.lab.answer.1.1', 'peers 8 and 9')")
+        await tab.click(CHOICE)
+        assert await tab.text("#line") == "lesson 1, seed 1: peers 8 and 9"
+
+    visit(play)
+
+
 def test_the_link_of_an_open_exercise_keeps_its_moment_and_its_secret(visit) -> None:
     async def play(tab: Tab) -> None:
         await tab.start(f"{ADDRESS}#exercise=1&seed=1", CHOICE)

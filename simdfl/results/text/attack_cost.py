@@ -39,12 +39,13 @@ def savings_sentence(tables: RunTables) -> str:
     calm, attacked = attack_free_run(tables), tables.figures(tables.main)
     if calm is None or not attacked["byzantine_removed"] or tables.about(tables.main)["outcome"] != "completed":
         return ""
-    lower = [
-        words
-        for figure, words in COSTS.items()
-        if float(attacked.get(figure) or 0) < (1 - VISIBLE) * float(tables.figures(calm).get(figure) or 0)
-    ]
-    if not lower:
+
+    def is_lower(figure: str) -> bool:
+        ours, theirs = attacked.get(figure), tables.figures(calm).get(figure)
+        return ours is not None and theirs is not None and float(ours) < (1 - VISIBLE) * float(theirs)
+
+    lower = [words for figure, words in COSTS.items() if is_lower(figure)]
+    if not lower or not is_lower("gradients_per_step"):  # as after a removal in the last step
         return ""
     count = attacked["byzantine_removed"]
     removed = "the removed peer" if count == 1 else f"the {count} removed peers"

@@ -242,6 +242,9 @@ def test_removals_explain_why_an_attacked_run_is_cheaper_and_nothing_else_does()
     tables = small_tables()
     calm = tables.figures("verified_honest")
     cheaper = {"honest_bytes": 0.7 * calm["honest_bytes"], "fees_wei": str(int(calm["fees_wei"]) // 2)}
+    late = changed(tables, byzantine_removed=3, gradients_per_step=calm["gradients_per_step"], **cheaper)
+    assert "needs less" not in answer(late, "cost").remark
+    tables = changed(tables, gradients_per_step=0.7 * calm["gradients_per_step"])
     remark = answer(changed(tables, byzantine_removed=3, step_s=calm["step_s"], **cheaper), "cost").remark
     assert "less traffic and money than the same job without attackers (verified_honest)" in remark
     assert "without the 3 removed peers" in remark

@@ -169,7 +169,12 @@ class Workers:
 
         work = loop.run_in_executor(self._threads, process.compute, settings, tell_here)
         try:
-            await asyncio.wait_for(asyncio.shield(work), LONGEST_S)
+            async with asyncio.timeout(LONGEST_S):
+                await asyncio.wait([work])  # which leaves it running, to be awaited below
+            work.result()
+        except asyncio.CancelledError:
+            work.cancel()  # the lab is closing, and asyncio would print the error of the ended process
+            raise
         except TimeoutError, EOFError, OSError, MemoryError, psutil.Error:
             self._replace(process)
             await asyncio.gather(work, return_exceptions=True)

@@ -67,3 +67,17 @@ def test_a_process_that_grows_is_ended_where_the_system_sets_no_limit(monkeypatc
             workers.end()
 
     asyncio.run(play())
+
+
+def test_closing_the_lab_during_a_run_prints_no_error(caplog):
+    async def play() -> None:
+        workers, has_begun = Workers(1), asyncio.Event()
+        run = asyncio.create_task(workers.compute(Settings(steps=40, defence="check"), lambda _: has_begun.set()))
+        await has_begun.wait()
+        run.cancel()
+        await asyncio.wait([run])
+        workers.end()
+        await asyncio.sleep(0.1)
+
+    asyncio.run(play())
+    assert not caplog.records

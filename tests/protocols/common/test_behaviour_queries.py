@@ -36,6 +36,6 @@ def test_one_decision_of_one_behaviour_is_enough_for_a_hook():
 def test_a_peers_gradient_has_the_bits_of_its_own_device_and_a_spare_batch_those_of_the_decider():
     job = SimpleNamespace(terms=SimpleNamespace(n_peers=4), gradient=lambda record, peer, device, poison: device)
     job.training = SimpleNamespace(shapes=())
-    record = SimpleNamespace(step=1, at_work=range(4), state=SimpleNamespace(params=None))
+    record = SimpleNamespace(step=1, at_work=range(4), state=SimpleNamespace(start=None))
     turn = make_turn(job, record, 2, [0, 2, 3], None)
     assert [turn.gradient_of(peer) for peer in (0, 3, 4)] == [0, 3, 2]

@@ -7,8 +7,10 @@ import numpy as np
 import pytest
 
 from simdfl.errors import UserError
+from simdfl.planning.goal import Goal
 from simdfl.planning.plan import Plan
-from tests.planning.made_up import Formula, advise
+from simdfl.planning.search import Search
+from tests.planning.made_up import Formula, advise, job_of
 
 PLAIN = {"protocol": {"exchange": "whole", "overlap": False}}
 
@@ -33,6 +35,14 @@ def test_the_choice_is_that_of_a_loop_over_all_designs(seed):
     found_s = (advice.hours(advice.recommended) * 3600 - 90) / 1000
     assert 1 - 1e-9 <= found_s / best_s(formula, escape, stalling) <= 1.04
     assert len(formula.asked) < 42 * 4 / 2  # of four trials for each of 42 designs
+
+
+def test_a_finished_trial_bounds_only_the_designs_that_cannot_be_faster():
+    formula, job = Formula(), job_of(PLAIN)
+    search = Search(job, Goal(), formula)
+    search.advance([design for design in search.candidates if design.name == "2 checkers, int8"])
+    bounded = {one.design.name for one in search.estimates() if one.round_s == formula.round_s(2, 0, 8, 0)}
+    assert bounded == {"2 checkers, int8", "2 checkers, float32", "3 checkers, int8", "3 checkers, float32"}
 
 
 def test_hours_money_and_stake_follow_from_the_rounds():
@@ -88,7 +98,8 @@ def test_what_the_job_states_is_no_concession():
     )
 
 
-def test_an_attack_that_costs_a_design_its_certainty_costs_it_the_choice():
+@pytest.mark.parametrize(("checks", "goal"), [("all", {}), (2, {"escape": 0.1})])
+def test_an_attack_that_lets_too_much_escape_costs_a_design_the_choice(checks, goal):
     class Leaky(Formula):
         def done(self, scenario):
             done = super().done(scenario)
@@ -96,7 +107,8 @@ def test_an_attack_that_costs_a_design_its_certainty_costs_it_the_choice():
                 done["figures"] |= {"escape_probability": 0.2, "detection_probability": 0.8}
             return done
 
-    assert advise(Leaky(), {"protocol.overlap": False}).recommended.design.exchange == "partitioned"
+    advice = advise(Leaky(), {"protocol.overlap": False, "protocol.checks": checks}, **goal)
+    assert advice.recommended.design.exchange == "partitioned"
 
 
 @pytest.mark.parametrize(

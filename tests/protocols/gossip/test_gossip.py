@@ -184,7 +184,7 @@ def test_bytes_are_the_models_that_travel() -> None:
     size_bytes = 4 * world.training.n_parameters + 24
     [sent] = [row["sent_bytes"] for row in result.traffic if row["traffic"] == "gradient"]
     assert sent == 8 * 10 * 4 * size_bytes
-    _, pushed = run_gossip(ASYNC)
+    _, pushed = run_gossip(ASYNC, "network.host=ideal")  # else the run ends while a host handles the last push
     [sent] = [row["sent_bytes"] for row in pushed.traffic if row["traffic"] == "gradient"]
     assert sent == 8 * 10 * (size_bytes + 8)
 

@@ -80,9 +80,8 @@ class Advice:
             demand = "is as safe as this job can be" if safest.odds.escape else certain
             limits[demand] = lambda one: one.risk == safest.risk
         if (escape := goal.escape) is not None:
-            limits[f"lets at most {_risk(escape)} of invalid gradients escape"] = lambda one: (
-                one.odds.escape <= escape
-            )
+            demand = f"lets at most {_risk(escape)} of invalid gradients escape"
+            limits[demand] = lambda one: one.odds.escape <= escape
         if (gain_eth := goal.gain_eth) is not None:
             stake = format_wei(self.job.scenario.contracts.deposit_wei)
             demand = f"makes cheating for {gain_eth:g} ETH a loss at the stake of {stake} (contracts.deposit_wei)"
@@ -116,10 +115,9 @@ class Advice:
         """The unbeaten designs, and the best trusted one."""
         money = "cost" if self.goal.has_prices else "fees, ETH"
         headings = ("design", "calm round, s", "stalled round, s", "hours", money, "escapes", "stake, ETH")
+        legend = f"{RECOMMENDED} Recommended. " if self.recommended else ""
         note = (
-            f"{RECOMMENDED} Recommended. "
-            * bool(self.recommended)
-            + f"The hours are the whole job's{self._assuming}. An invalid gradient escapes with this "
+            f"{legend}The hours are the whole job's{self._assuming}. An invalid gradient escapes with this "
             f"probability, and the stake makes one that is worth {self._gain_eth:g} ETH a loss."
         )
         numeric = (False, *[True] * (len(headings) - 1))
@@ -153,11 +151,11 @@ class Advice:
         design, steps = chosen.design, self.job.scenario.protocol.steps
         yield f"Use {design.name}. It is the fastest design that {listed(self._on_safety | self._on_price)}."
         yield f"It {self._price(chosen)}{self._assuming}. {self._bottleneck(chosen)}"
+        if design.rounds != steps:
+            yield f"It has {design.rounds:,} rounds in place of {steps:,}, as overlap slows learning."
         if chosen.attack:
             slowdown = chosen.stalled_round_s / chosen.round_s
             yield f"The slowest attack found, {chosen.attack}, makes a round {_amount(slowdown)} times as long."
-        if design.rounds != steps:
-            yield f"That allows for {design.rounds:,} rounds in place of {steps:,}, as overlap learns slower."
         if self.trusted:
             ratio = chosen.hours[0] / self.trusted.hours[0]
             yield f"Without attackers, it takes {ratio:.2f} times as long as the best trusted design."

@@ -15,7 +15,7 @@ from contracts_model.terms import most_byzantine
 from simdfl.errors import UserError
 from simdfl.planning.goal import Goal
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import needs_evidence, overlaps
+from simdfl.scenario.applicability import needs_evidence, overlaps, protocol_traits
 from simdfl.scenario.contract_terms import assumed_byzantine, count_checkers
 from simdfl.scenario.load import finish
 from simdfl.scenario.parsing.locate import Origin, Tree, path_of
@@ -130,7 +130,7 @@ class Job:
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
         self.scenario = finish(tree, "job", ()).scenario
-        if self.scenario.protocol.name != "verified":
+        if not protocol_traits(self.scenario).has_stakes:
             raise UserError("protocol.name: the planner designs a job of the protocol verified; leave this out")
         self.peers = self.scenario.peers.count
         self.byzantine = assumed_byzantine(self.scenario, self.peers)
@@ -200,7 +200,7 @@ class Job:
             return None
         training = compression, lossiness, protocol.overlap
         rounds = round(protocol.steps * more)
-        if protocol.name == TRUSTED:
+        if not protocol_traits(scenario).has_stakes:
             return Design(0, 0, "whole", *training, Fraction(1), rounds, is_trusted=True)
         if not self._tolerates(scenario):
             return None

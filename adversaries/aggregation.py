@@ -1,7 +1,5 @@
 """Attacks on BTARD's aggregation: by aggregators on their partition, and by contributors on their reports."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

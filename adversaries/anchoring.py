@@ -1,7 +1,5 @@
 """Attacks on the checkpoints that the peers' sidechain posts on the base chain."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.peers.behaviour import Byzantine

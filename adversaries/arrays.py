@@ -3,8 +3,6 @@
 Both have the form ``attack(honest_rows, n_byzantine, rng)``, as in other libraries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

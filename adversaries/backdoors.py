@@ -6,8 +6,6 @@ success rate: the fraction of triggered test samples of other classes that are c
 public batches a validator's recomputation detects all of them; clean accuracy does not.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Attacks on the randomness beacon."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from typing import Any
 

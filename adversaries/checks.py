@@ -1,7 +1,5 @@
 """Validation of attack parameters; an invalid value raises a one-sentence error."""
 
-from __future__ import annotations
-
 import math
 
 from simdfl.errors import UserError

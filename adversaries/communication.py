@@ -1,7 +1,5 @@
 """Attacks on message delivery: withheld partitions, aggregates and reports, and equivocation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

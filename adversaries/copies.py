@@ -4,8 +4,6 @@ No aggregator that judges single updates can detect them. But the copy belongs t
 validator's recomputation reveals.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Attacks on dispute resolution: false challenges, false reports of missing data, and dishonest votes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

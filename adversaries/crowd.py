@@ -7,8 +7,6 @@ to avoid copying the whole matrix. All peers of a group send one vector, compute
 groups for honest peers.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from typing import Any

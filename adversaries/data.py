@@ -7,8 +7,6 @@ With private data, an attacker that is active in every step poisons its samples 
 undetectable.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from typing import Any
 

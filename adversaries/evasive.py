@@ -4,8 +4,6 @@ They know the filter and the honest gradients, and do as much harm as the filter
 recomputation detects all four.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

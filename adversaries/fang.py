@@ -3,8 +3,6 @@
 Both push every coordinate against the sign s of the honest mean, as far as the attacked aggregator allows.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from adversaries.crowd import (

@@ -4,8 +4,6 @@ They share the interface of attacks, so that a scenario can test whether a proto
 peer for one of these is a false positive.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from adversaries.checks import require, require_positive

@@ -1,7 +1,5 @@
 """Free riding: updates that look honest, but were not computed from the assigned batch."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

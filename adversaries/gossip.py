@@ -1,7 +1,5 @@
 """Attacks on gossip learning, in which a peer can send each neighbour a different vector."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

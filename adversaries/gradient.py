@@ -1,7 +1,5 @@
 """Basic model poisoning: sign flip, random direction, stale gradients, and copied gradients."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Attacks that exploit history or sparsity: near the last aggregate, on few coordinates, or by slow drift."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

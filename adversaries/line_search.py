@@ -1,7 +1,5 @@
 """The search for an attack's factor that ByzFL's optimal attacks use."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

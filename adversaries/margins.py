@@ -4,8 +4,6 @@ The vector is ``mean + gamma * p`` along a perturbation p. The distances to the 
 gamma, so the largest allowed gamma is a root, not a search.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from typing import Any
 

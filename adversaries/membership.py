@@ -1,7 +1,5 @@
 """Attacks on membership: Sybils that join late, and removed peers that return."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

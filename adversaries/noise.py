@@ -4,8 +4,6 @@ A validator's recomputation detects all of them. Until then, an aggregator that 
 (clipping, medians) contains them.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -10,8 +10,6 @@ All b colluding peers send ``mean + factor * p``, with the smallest factor that 
   coordinates stand for all.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial

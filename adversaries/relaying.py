@@ -4,8 +4,6 @@ A Byzantine peer drops messages instead of relaying them. Gossip routes around i
 Under ``network.routing: overlay`` it drops gradients too, which then take another way after a timeout.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from adversaries.checks import require

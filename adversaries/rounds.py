@@ -4,8 +4,6 @@ Related attacks are ``copy_gradient`` (another peer's update plus noise), ``dupl
 several identities) and ``delayed_gradient`` (a start from stale weights).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

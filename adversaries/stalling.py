@@ -1,7 +1,5 @@
 """Attacks on the pace of a job that send only valid gradients, and so risk no stake."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from typing import Any, Literal, get_args

@@ -1,7 +1,5 @@
 """Attacks built from the mean and standard deviation of the honest gradients: IPM, ALIE, and the inverse."""
 
-from __future__ import annotations
-
 import math
 from statistics import NormalDist
 from typing import Any

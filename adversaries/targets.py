@@ -1,7 +1,5 @@
 """Victim selection: the coalition samples honest peers anew in every step, and divides them among its members."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simdfl.peers.behaviour import Coalition, Turn

@@ -1,7 +1,5 @@
 """Attacks on time and bandwidth: deliberate delay, and flooding."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Attacks by validators. Besides these, every adversary covers for its coalition (see ``Byzantine``)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

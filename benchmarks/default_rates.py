@@ -5,8 +5,6 @@
 No recipe states a learning rate. Fashion-MNIST is downloaded, unless Debian's ``dataset-fashion-mnist`` is there.
 """
 
-from __future__ import annotations
-
 import sys
 from statistics import mean
 from typing import Any

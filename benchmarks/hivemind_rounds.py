@@ -6,8 +6,6 @@ a scenario: the sites, what ping and iperf measured between them, the machines' 
 ``benchmarks/data/README.md`` credits the measurements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import linear_regression

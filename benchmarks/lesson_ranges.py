@@ -3,8 +3,6 @@
 ``python -m benchmarks.lesson_ranges`` measures again and shows which sentences are no longer true.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The simulation gets the scenario and this machine's device profile, as ``simdfl 
 All predictions are made before the first live run, and nothing is fitted. Arguments choose among the cases.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import sys

@@ -6,8 +6,6 @@ decoding it. Both run in one thread, so a host's cost is half of that thread's p
 with its fastest repetition, which leaves out what other programs do to the caches.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

@@ -4,8 +4,6 @@
 has rounds of large messages, which ``tests/real`` measures; no constant is fitted to these.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from itertools import pairwise

@@ -5,8 +5,6 @@ as many bytes as the protocols do, over lines with a delay, a rate and sometimes
 more. Seconds are those of a step without its computing.
 """
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass
 from functools import partial

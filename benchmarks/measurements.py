@@ -1,7 +1,5 @@
 """The tables in ``benchmarks/data``: measured and published values that the simulator is compared with."""
 
-from __future__ import annotations
-
 import csv
 from pathlib import Path
 

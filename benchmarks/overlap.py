@@ -5,8 +5,6 @@
 Each job has its default rates. FedAvgM states its own, as that makes its optimiser the outer one.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -7,8 +7,6 @@ overlap, in runs that are longer than the planner's trials. An attack's effect d
 designs that come near the best are measured again, with further seeds.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections import ChainMap

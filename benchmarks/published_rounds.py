@@ -10,8 +10,6 @@ every peer takes out all of them: that is ``parameter_server`` with ``top_k``, w
 messages that they are made of, and a server whose lines are never busy.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from statistics import median
 from typing import Any

@@ -5,8 +5,6 @@
 The folder holds the files of :data:`DATA`, which ``docs/extend/texts.md`` credits. Missing sets are passed over.
 """
 
-from __future__ import annotations
-
 import csv
 import sys
 from collections.abc import Callable

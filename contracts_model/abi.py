@@ -4,8 +4,6 @@ The usual types, without structs. Their Python annotations (:data:`Uint`, :data:
 ABI type, so a function's signature in Python *is* its interface.
 """
 
-from __future__ import annotations
-
 import inspect
 import operator
 import re

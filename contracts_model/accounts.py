@@ -4,8 +4,6 @@ It needs only public data: senders, values, fees and events. So an auditor can k
 compare them with the balances after re-executing the transactions. Amounts are whole wei.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, fields
 

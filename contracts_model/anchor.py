@@ -9,8 +9,6 @@ founders, including those that have not staked yet, so an early staker cannot de
 a wrong decision of a sidechain majority.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -10,8 +10,6 @@ serves them on request. An invalid dealing is slashed by a fraud proof (EthDKG's
 Baselines that cannot recover withheld secrets are in :mod:`contracts_model.other_beacons`.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from contracts_model.abi import Bytes, Bytes32, Bytes32s, BytesList, Uint, Uints

@@ -1,7 +1,5 @@
 """A bulletin board with deadlines, on which the beacon of a user's protocol runs."""
 
-from __future__ import annotations
-
 from contracts_model.runtime import Context, Contract, external, require
 from contracts_model.storage import Mapping
 

@@ -7,8 +7,6 @@ It uses only what a user's contract can. Sets of peers are bit masks, so it hold
 A phase ends when all who are due have acted, or by ``close`` after ``reveal_s``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from contracts_model.abi import Bytes32

@@ -23,8 +23,6 @@ voters agree, one of them is honest, and the dispute is *tallied*. The tally dec
 the weights (:mod:`simdfl.chain.rollback`); slashing still needs a majority.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import NamedTuple
 

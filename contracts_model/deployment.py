@@ -1,7 +1,5 @@
 """A deployment: contracts that share a machine, their users' accounts, and the execution of transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ position, and a copied commitment cannot be opened. ``run`` identifies manifest,
 made for one deployment is valid in another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from contracts_model.merkle import hash_leaf, merkle_root, root_of_hashes, verify_path

@@ -9,8 +9,6 @@ What is left, arithmetic and memory, depends on the compiled code: one constant 
 (:func:`computing_gas`), so a call costs what it costs its Vyper twin in ``simdfl/live/contracts/`` to within 2 %.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ taken to be zero one time in 256; forwarding it to the verifier; storage of the 
 (one slot a digest, two read for digest and key set, one event).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 

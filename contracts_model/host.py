@@ -5,8 +5,6 @@ The contracts use the standard library only; whoever runs them supplies a :class
 contract that makes them on an EVM; the contracts charge it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

@@ -6,8 +6,6 @@ and the earlier rewards that a banned peer forfeits are ignored. The value of a 
 not modelled; only the user can name it.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from fractions import Fraction

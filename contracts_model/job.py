@@ -1,7 +1,5 @@
 """A deployed job: the five contracts of the verified protocol, and a sixth where contributions are rewarded."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from contracts_model.absence.grace import Grace

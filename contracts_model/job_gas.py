@@ -6,8 +6,6 @@ next one, and is refunded for that. The last two rows belong to a dispute: a vot
 bans.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import sys

@@ -3,8 +3,6 @@
 The padding is Keccak's own, not that of SHA-3.
 """
 
-from __future__ import annotations
-
 LANES = 25
 ROUNDS = 24
 RATE_BYTES = 136

@@ -13,8 +13,6 @@ weights. Peers can postpone it, to repeat lost steps. If it has opened by then, 
 has a lock and an output but no gradients.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple, Protocol
 
 from contracts_model.abi import Bytes32, Uint

@@ -9,8 +9,6 @@ References
 .. [1] Laurie, Langley and Kasper, *Certificate Transparency*, RFC 6962, section 2.1.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import lru_cache
 from hashlib import sha256

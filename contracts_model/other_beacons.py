@@ -4,8 +4,6 @@
 price of their stakes, in RANDAO for free. A *trusted dealer* publishes outputs alone.
 """
 
-from __future__ import annotations
-
 from contracts_model.abi import Bytes, Bytes32, Bytes32s, Uint, Uints
 from contracts_model.beacon import Beacon
 from contracts_model.formats import mask_bytes

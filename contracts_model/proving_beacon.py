@@ -8,8 +8,6 @@ bans its dealer at once. Peers read the transcripts from the calldata, and need 
 ``simdfl/live/contracts/pvss_bls12381.vy`` verifies.
 """
 
-from __future__ import annotations
-
 from contracts_model.abi import Bytes, Bytes32s, Uint
 from contracts_model.beacon import Beacon
 from contracts_model.runtime import Context, external, require

@@ -9,8 +9,6 @@ identities expensive. After enough of them it deals for the next epoch, and ente
 begins.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import NamedTuple, Protocol
 

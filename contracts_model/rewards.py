@@ -9,8 +9,6 @@ References
 After the idea of rewards by sampled Shapley values, agreed on by the peers and paid atomically (piFL).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from contracts_model.abi import Bytes32, Uint, Uints

@@ -4,8 +4,6 @@ Methods marked :func:`external` are a contract's interface. A call either succee
 whole: the meter's undo log restores every slot that it touched.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import operator

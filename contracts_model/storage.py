@@ -12,8 +12,6 @@ Everything is zero (or ``empty``) where nothing was written. One Python value st
 a transaction (tests, notebooks, read-only views) accesses are free.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from collections.abc import Mapping as Entries
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The pool pays rewards, and refunds the gas of transactions that serve everybody.
 the reporter's share. So a convicted peer pays for its own dispute, and a coalition gains nothing from one.
 """
 
-from __future__ import annotations
-
 from contracts_model.runtime import Context, Contract, Wallets, linked, payable, require
 from contracts_model.storage import Machine, Mapping, Variable
 from contracts_model.terms import Terms

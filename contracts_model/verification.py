@@ -11,8 +11,6 @@ caller does. Constants belong to Vyper 0.4.3, optimised for gas, for the Prague 
 ``python -m tests.evm.measure_verifiers`` measures them anew.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from contracts_model.gas import BLS_G1_ADD_GAS, BLS_G1_MUL_GAS, KECCAK_WORD_GAS, hashing_gas, words

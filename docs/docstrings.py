@@ -1,7 +1,5 @@
 """Numpy docstrings and signatures as Markdown that reads the same in a repository and on the built site."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -4,8 +4,6 @@
 and likewise for every other part. The rest of a page is written by hand.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

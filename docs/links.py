@@ -1,7 +1,5 @@
 """Links of the built documentation that lead nowhere in it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from html.parser import HTMLParser

@@ -1,7 +1,5 @@
 """How readers of the built site find a page: by the sidebar, and by the addresses of earlier releases."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 

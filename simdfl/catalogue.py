@@ -3,8 +3,6 @@
 Run ``python -m simdfl.catalogue`` after adding a name or a parameter; see :mod:`simdfl.scenario.catalogue`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -7,8 +7,6 @@ All exceptions pass every argument to ``super().__init__``: SimPy rebuilds an ex
 process boundary from its ``args``, and would otherwise fail with a ``TypeError`` of its own.
 """
 
-from __future__ import annotations
-
 import reprlib
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

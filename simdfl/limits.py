@@ -1,7 +1,5 @@
 """The sizes beyond which a run is refused at once; ``docs/reference/limits.md`` lists all limits."""
 
-from __future__ import annotations
-
 from simdfl.errors import UserError
 from simdfl.units import format_bytes
 

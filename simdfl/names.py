@@ -1,7 +1,5 @@
 """Everything that a scenario can name, and what it says of itself; ``simdfl list`` prints it."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import shutil

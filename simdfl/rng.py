@@ -5,8 +5,6 @@ the root seed and the address alone, never on the order in which streams are ope
 module allowed to make a generator; everything else takes one.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ canonical bytes (a digest), never as themselves. An event's class names its kind
 class changes no digest.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import hashlib
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Names end in their unit throughout: ``_s`` seconds (float), ``_bytes`` (int), ``
 (float), ``_gas`` and ``_wei`` (int; money never touches float).
 """
 
-from __future__ import annotations
-
 GWEI = 10**9
 ETHER = 10**18
 HASH_BYTES = 32

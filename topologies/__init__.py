@@ -8,8 +8,6 @@
 Of simdfl, it may import only the bottom layer's readers of files, errors and small utilities.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterable
 from typing import Any

@@ -8,8 +8,6 @@ A table is kept as points of an inverse distribution function. Upload and downlo
 draw: a fast line is fast both ways, and the sources say nothing about their dependence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

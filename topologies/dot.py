@@ -3,8 +3,6 @@
 networkx reads DOT through pydot, which takes milliseconds for each link and drops what stands in subgraphs.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise, product
 

@@ -1,7 +1,5 @@
 """Graphs as rows of text: edge lists, adjacency lists and adjacency matrices."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """One exception, and how a wrong name is answered."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from simdfl.errors import nearest

@@ -1,7 +1,5 @@
 """Graph files of any format, which is told by the content."""
 
-from __future__ import annotations
-
 import io
 import re
 import unicodedata

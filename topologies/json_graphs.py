@@ -1,7 +1,5 @@
 """Graphs in JSON. A shape that is none of the known ones is refused, and never read as another."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

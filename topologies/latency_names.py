@@ -1,7 +1,5 @@
 """The one vocabulary of latencies, for the attributes of links and the columns of tables."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

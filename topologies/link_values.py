@@ -1,7 +1,5 @@
 """Latency and bandwidth among the attributes of links, under the names and units that people give them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Adjacency matrices in the Matrix Market format, which SciPy reads."""
 
-from __future__ import annotations
-
 import io
 import re
 

@@ -1,7 +1,5 @@
 """What a topology is worth: distances, mixing speed, resistance to a coalition."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

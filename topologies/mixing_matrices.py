@@ -1,7 +1,5 @@
 """The topology ``mixing_matrix``: a user's own weights for gossip."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import networkx as nx

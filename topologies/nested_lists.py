@@ -1,7 +1,5 @@
 """A graph as a list of lists, in JSON or in Python: links, each node's neighbours, or an adjacency matrix."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

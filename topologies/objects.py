@@ -1,7 +1,5 @@
 """Links and latencies in Python's containers, which are read as the file that would hold them."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Collection, Mapping

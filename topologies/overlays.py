@@ -5,8 +5,6 @@ Nothing is dropped in silence. Nodes keep their names as the attribute ``name``,
 sentence for all that was assumed or left out.
 """
 
-from __future__ import annotations
-
 import math
 import numbers
 import re

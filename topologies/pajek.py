@@ -3,8 +3,6 @@
 networkx reads one section of links only, takes lists for weighted links, and merges vertices of equal labels.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 An overlay that has one holds it as its attribute ``plan``, and has the links of all steps.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 

@@ -4,8 +4,6 @@ One call is one draw and may be disconnected; :func:`topologies.build` redraws. 
 a model has them, are attributes ``pos`` and ``region`` of the graph's vertices.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Sequence

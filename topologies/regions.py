@@ -7,8 +7,6 @@ Jitter is the relative excess of the 90th percentile over the median, where thes
 and is else taken as ``DEFAULT_JITTER``. The one-way jitter is taken to be that of the round trip.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Topologies without randomness."""
 
-from __future__ import annotations
-
 import math
 
 import networkx as nx

@@ -1,7 +1,5 @@
 """Refusing a graph file that is beyond the limits, without parsing it or holding its text in memory."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections import Counter

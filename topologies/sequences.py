@@ -1,7 +1,5 @@
 """The topology ``graph_sequence``: one graph for each step of gossip."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

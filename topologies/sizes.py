@@ -1,7 +1,5 @@
 """The limits of a graph file, which are checked before its links are parsed."""
 
-from __future__ import annotations
-
 from topologies.errors import require, too_large
 
 FILE_BYTES = 200_000_000

@@ -1,7 +1,5 @@
 """``python -m benchmarks.figures NAME``: compute one figure of the manual."""
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import signal

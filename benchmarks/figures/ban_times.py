@@ -6,8 +6,6 @@ mean stands against a Markov chain's. A gradient is checked in the step after it
 takes one step more; the slow tests compare whole runs with the same figures.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from itertools import product

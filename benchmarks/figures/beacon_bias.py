@@ -6,8 +6,6 @@ own function over the outcomes that a coalition may choose from, and whole proto
 which the draws count that were begun while the whole coalition was seated.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from itertools import product

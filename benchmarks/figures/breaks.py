@@ -1,7 +1,5 @@
 """The rows of the table that says under which conditions a protocol breaks, and why."""
 
-from __future__ import annotations
-
 import pandas as pd
 
 from simdfl.results.reasons import readable

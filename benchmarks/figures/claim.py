@@ -4,8 +4,6 @@ Every point is a verified run and its twin: the same training, network and seed.
 takes longer, and that is the price of assurance in time. The sweep ``overhead`` measures it until a target.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

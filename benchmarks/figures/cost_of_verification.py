@@ -3,8 +3,6 @@
 Its runs are kept as ``simdfl sweep`` keeps them, so with ``--cache sweeps`` the page is made from that folder.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

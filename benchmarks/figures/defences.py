@@ -4,8 +4,6 @@ The dataset and the model are whatever the scenario names; nothing here depends 
 photographs is :mod:`benchmarks.figures.defences_cifar10`.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

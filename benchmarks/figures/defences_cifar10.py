@@ -4,8 +4,6 @@ The data are downloaded into the data folder or lie there already. Ten runs of 1
 of one CPU core: an accelerator is what to compute it on.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pandas as pd

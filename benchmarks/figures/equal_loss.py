@@ -4,8 +4,6 @@ The job is ``open_model`` without attackers, cut to eight peers with one validat
 method gets its best learning rate out of one grid. Times are simulated, and include the job's set-up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import product
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Hivemind's measured rounds beside their predictions, with its host profile and with ideal hosts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pandas as pd

@@ -1,7 +1,5 @@
 """Networks without a protocol on them: peers, links, a way to spread, and who got what when."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import networkx as nx

@@ -12,8 +12,6 @@ research log of 2025-08-12, nim-libp2p in Shadow; its lines and latencies as in 
 large models: ``benchmarks/data/published_rounds.csv`` names the sources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 from math import log, log2

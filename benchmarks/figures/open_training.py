@@ -1,7 +1,5 @@
 """The scenario ``open_training`` on several seeds, beside sampling alone, trusted servers and no attack."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pandas as pd

@@ -1,7 +1,5 @@
 """The time for each applied update of ``open_training``, among equal and unequal peers, and under stalling."""
 
-from __future__ import annotations
-
 import json
 from math import exp
 from pathlib import Path

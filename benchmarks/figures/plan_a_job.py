@@ -1,7 +1,5 @@
 """The plan of the manual's example: 24 peers with an H100 each train a billion parameters."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

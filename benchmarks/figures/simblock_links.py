@@ -10,8 +10,6 @@ Y. Aoki, K. Otsuki, T. Kaneko, R. Banno, K. Shudo, "SimBlock: a blockchain netwo
 program's NetworkConfiguration, Network (Pareto latencies), Node and the tasks for messages.
 """
 
-from __future__ import annotations
-
 from heapq import heappop, heappush
 from itertools import count
 

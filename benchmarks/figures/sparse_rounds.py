@@ -10,8 +10,6 @@ References
 Sarfi, Thérien, Lidin, Belilovsky, "Communication efficient LLM pre-training with SparseLoCo", arXiv:2508.15706.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """How figures look: readable on paper and in grey, told apart by line and marker before colour."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -6,8 +6,6 @@ differences lie within the radius, so the clipped differences then sum to the sh
 passes if all K projections of that sum stay within the tolerance.
 """
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 

@@ -9,8 +9,6 @@ runs inside the contract that asks it, on that contract's storage.
 It may import its parent's modules and the standard library.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Protocol
 

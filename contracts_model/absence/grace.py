@@ -8,8 +8,6 @@ missing it never costs stake::
                                    grace
 """
 
-from __future__ import annotations
-
 from contracts_model.absence.pause import Pause
 from contracts_model.ledger import DELAY_SHARE, Clock
 from contracts_model.registry import Strikes

@@ -5,8 +5,6 @@ the patience doubles with each skipped update, like the timeout of PBFT, and shr
 While it exceeds what 2b + 1 honest peers need, none of these is dropped, and nobody can force a skip.
 """
 
-from __future__ import annotations
-
 from contracts_model.absence.grace import Grace
 from contracts_model.ledger import Clock
 from contracts_model.runtime import Context

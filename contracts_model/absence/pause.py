@@ -5,8 +5,6 @@ it waits for all that an update needs. Later it settles for less, and the update
 are gone for good could end a job that the others can finish.
 """
 
-from __future__ import annotations
-
 from contracts_model.absence import Undecided
 from contracts_model.beacon import MOST_CHANCES
 from contracts_model.formats import mask_bytes

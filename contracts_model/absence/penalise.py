@@ -1,7 +1,5 @@
 """``contracts.absence: penalise``: every phase ends on time, and absence costs membership and stake."""
 
-from __future__ import annotations
-
 from contracts_model import beacon, registry
 from contracts_model.absence import Undecided
 from contracts_model.ledger import StepLedger

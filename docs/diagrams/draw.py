@@ -4,8 +4,6 @@ Graphviz draws graphs (``.dot``), and PlantUML draws sequences (``.puml``). Each
 source and of this file, so a test can find stale pictures without either program.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

@@ -8,8 +8,6 @@ compute CenteredClip, ``checked_sum`` does so for a partitioned exchange, and ``
 It may import ``crypto`` and the bottom layer.
 """
 
-from __future__ import annotations
-
 from simdfl.aggregation.clipped import CenteredClip
 from simdfl.aggregation.clipping import ClipResult, centered_clip
 from simdfl.aggregation.contract import (

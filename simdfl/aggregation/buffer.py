@@ -1,7 +1,5 @@
 """Memory for an aggregator's rows that is used again in each step."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable, Sequence
 

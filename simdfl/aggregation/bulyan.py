@@ -1,7 +1,5 @@
 """Bulyan: Krum again and again, then a trimmed mean around the median."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Rules that shorten rows before they average them; CenteredClip's mathematics stands in ``clipping``."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import Literal

@@ -19,8 +19,6 @@ Gorbunov et al., "Secure distributed training at scale", ICML 2022, algorithm 2 
 Pillutla, Kakade, Harchaoui, "Robust aggregation for federated learning", IEEE TSP 70, 2022, algorithm 2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

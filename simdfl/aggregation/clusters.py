@@ -1,7 +1,5 @@
 """Rules that cluster rows by the angles between them and average the largest cluster."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -12,8 +12,6 @@ a few Byzantine rows (*liars*) cannot carry the result away. A rule whose defini
 names it in ``breaks``.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence

@@ -11,8 +11,6 @@ References
 Downey and Fellows, "Parameterized complexity", 1999, section 3.2 (vertex cover by bounded search trees).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Rules that leave rows out, or weigh them down, and average the rest."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

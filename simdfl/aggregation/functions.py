@@ -5,8 +5,6 @@ the :class:`~simdfl.aggregation.contract.RuleContext` of these rows, as a shippe
 ``needs_root = True`` on the function asks for ``context.root``, which costs a gradient.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Gossip rules that choose among neighbours, and all gossip rules by name."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from copy import deepcopy

@@ -4,8 +4,6 @@ Published codes call several rules Krum. The paper's is the default here; the pa
 `counts_self` and `squared` give the others, so that their results can be compared.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

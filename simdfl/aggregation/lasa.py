@@ -1,7 +1,5 @@
 """LASA: judge every layer on its own, by the length and the signs of what is left after sparsification."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Geometric medians: converged, in a fixed number of steps, of means of groups, and with weights of its own."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import ClassVar, Literal

@@ -1,7 +1,5 @@
 """Weighted averages over a neighbourhood, plain or clipped about the peer's own vector, and their weights."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

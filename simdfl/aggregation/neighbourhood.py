@@ -7,8 +7,6 @@ overwritten. A rule made for n peers in ``rules`` works on the closed neighbourh
 :class:`~simdfl.aggregation.gossip.ClosedNeighbourhood`.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Pre-aggregators: mix or shorten rows before any rule sees them."""
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ positive and it is usable; a row is *usable* if all its entries are finite and i
 not been sent: they are excluded, never averaged in, and can win nothing. Inputs are never overwritten.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.errors import SimdflError, UserError

@@ -4,8 +4,6 @@ Each rule has its formula in its docstring. What happens to absent and non-finit
 all of them: see ``rows``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

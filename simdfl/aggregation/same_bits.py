@@ -6,8 +6,6 @@ those over all entries of a row, which take longest. These add whole numbers, wh
 for them, every row is rounded to 16 bits. That moves the result by some millionths of its length.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Rules that look at signs: a majority vote, a flipped learning rate, and a filter by sign statistics."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -4,8 +4,6 @@
 and exchange whole rows, a tile of columns at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 

@@ -5,8 +5,6 @@ product instead of a pass over all pairs of vectors. Distances are taken about a
 subtraction of large nearly equal numbers is harmless.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import numpy as np

@@ -4,8 +4,6 @@ All three minimise a measure of spread over all sets of n - f rows and average t
 Gram matrix only. The minimum is exact; a search that would take too long is refused with a cure.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """How many Byzantine inputs an aggregator is set to tolerate, and how many inputs it needs for that."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from math import comb

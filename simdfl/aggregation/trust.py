@@ -1,7 +1,5 @@
 """Rules that decide whom to trust: by a gradient of one's own, by likeness, or by past behaviour."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

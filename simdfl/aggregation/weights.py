@@ -5,8 +5,6 @@ and costs nothing where nobody listens. Coefficients are (m,) for whole rows, or
 differ from coordinate to coordinate. A shipped rule that calls another reports after it, as the last one holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """The audit of a job on a sidechain: its anchors on the base chain must agree with the re-executed blocks."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from contracts_model.anchor import AnchorJob

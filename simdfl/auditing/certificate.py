@@ -3,8 +3,6 @@
 Whoever trusts the key need not audit again. Anybody else can, since the statement names the run by its hashes.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -4,8 +4,6 @@ Phases, validator samples, beacon outputs, votes, verdicts and payouts all come 
 the publisher's account of them.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import Any, NamedTuple

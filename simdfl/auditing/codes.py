@@ -1,7 +1,5 @@
 """Stable codes of an audit's findings, for programs; ``docs/reference/audit-codes.md`` explains each one."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

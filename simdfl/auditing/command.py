@@ -1,7 +1,5 @@
 """What ``simdfl audit`` and ``simdfl verify-certificate`` do with their arguments."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 For an invalid gradient the audit uses the published bytes, after checking them against the on-chain commitment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import numpy as np

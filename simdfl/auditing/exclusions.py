@@ -1,7 +1,5 @@
 """How many due gradients a run may leave out: exclusion lets attackers select the batches."""
 
-from __future__ import annotations
-
 from contracts_model.terms import Terms
 from simdfl.auditing.facts import Facts
 

@@ -1,7 +1,5 @@
 """The files that an export makes of a run's weights, and whether a folder holds just these."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from dataclasses import dataclass

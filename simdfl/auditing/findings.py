@@ -1,7 +1,5 @@
 """An audit's findings: what it reproduced (*derived*), what is a violation, and what it could not decide."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

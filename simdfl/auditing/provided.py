@@ -1,7 +1,5 @@
 """What the auditor provides, because a run folder must not: the pretrained base, and the code of an own model."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 All sizes are bounded, except the length of a line, which only the command's memory limit bounds.
 """
 
-from __future__ import annotations
-
 import errno
 import gzip
 import io

@@ -1,7 +1,5 @@
 """Reading a published file of records, one for each of some steps and contributors."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from simdfl.auditing.findings import Damaged

@@ -1,7 +1,5 @@
 """The valid updates of a job with ``protocol.replay_steps``: each builds on the replay of those before it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 

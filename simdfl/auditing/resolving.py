@@ -3,8 +3,6 @@
 A manifest is untrusted input. Nothing that it names is imported or downloaded, and no path in it is followed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -8,8 +8,6 @@ effects through the optimiser's moments, but still uses gradients computed at th
 steps are recomputed, the model is also retrained without the attack, and both models are evaluated.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Callable, Collection

@@ -4,8 +4,6 @@ No honest peer holds an invalid gradient of such a step. The run publishes its f
 bounds the joint pull of all invalid gradients on the aggregate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from io import BytesIO
 

@@ -1,7 +1,5 @@
 """Rollbacks in an audit: whether peers made those that the chain requires, and which steps survive."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from simdfl.auditing.codes import Code

@@ -1,7 +1,5 @@
 """The verdicts of an audit, for its report and its certificate alike."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from simdfl.auditing.codes import Code

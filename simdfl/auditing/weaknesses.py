@@ -1,7 +1,5 @@
 """Settings that weaken a run's guarantees: what a certificate signs about them, and what is printed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from contracts_model.incentives import MINUTE_WEI, derive_deposit

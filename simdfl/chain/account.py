@@ -1,7 +1,5 @@
 """Accounts that sign transactions, and bump the fees of pending ones."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from contracts_model import Call

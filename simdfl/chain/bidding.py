@@ -3,8 +3,6 @@
 This is client behaviour, not consensus: honest peers follow it, using only public information.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

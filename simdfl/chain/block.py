@@ -1,7 +1,5 @@
 """Blocks, their trace events, and the hash that chains them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ Two things are idealised. All peers use one entry point, so they never see diffe
 proposers choose what to censor only at execution, so they know slightly more than they really could.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 

@@ -9,8 +9,6 @@ released in a burst of thousands, so the rate is enforced at each of these:
 4. the block that takes it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """A peer's access to the chain: signed transactions out, blocks in, events into its inbox."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

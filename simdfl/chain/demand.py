@@ -9,8 +9,6 @@ References
 Roughgarden, "Transaction fee mechanism design for the Ethereum blockchain", 2020, section 6.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -8,8 +8,6 @@ References
 EIP-1559, EIP-2718; Ethereum Yellow Paper, section 7 (contract addresses) and appendix B (RLP).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

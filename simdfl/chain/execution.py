@@ -1,7 +1,5 @@
 """Executing blocks, one after the other."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from contracts_model.deployment import Deployment, Outcome

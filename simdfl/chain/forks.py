@@ -12,8 +12,6 @@ References
 Nakamoto, "Bitcoin: a peer-to-peer electronic cash system", 2008, section 5.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from simdfl.chain.sources import Found

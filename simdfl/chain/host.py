@@ -1,7 +1,5 @@
 """The precompiles of the simulated chain: real hashes, signatures and beacon proofs for the contracts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from contracts_model.merkle import verify_path

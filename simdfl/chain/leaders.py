@@ -4,8 +4,6 @@ Leaders are not peers of the job. Malicious ones collude with its Byzantine peer
 on behalf of one of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

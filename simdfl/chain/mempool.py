@@ -1,7 +1,5 @@
 """The mempool: transactions by sender in nonce order, taken by priority fee."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from heapq import heappop, heappush
 from math import inf

@@ -1,7 +1,5 @@
 """A chain for a user's own contracts, whose events mean nothing to simdfl whatever they are called."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """A user's Python contracts on a chain: their money, their gas, and views of their state at earlier blocks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ Declared storage (:mod:`contracts_model.storage`) meters each access. A plain di
 noted before a transaction, and those that differ afterwards are charged as writes, and undone by a revert.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import is_dataclass

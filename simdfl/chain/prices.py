@@ -6,8 +6,6 @@ sharings have none: their price is that of LDEI, scaled by the multiplications o
 the verifiers do not take. Commitments are opened by one hash.
 """
 
-from __future__ import annotations
-
 from contracts_model import threshold_for
 from contracts_model.gas import CALLDATA_NONZERO_BYTE_GAS
 from contracts_model.runtime import WORD_BYTES, sha256_gas

@@ -7,8 +7,6 @@ peers hear of a block: 0 where blocks are final at once, and also for Ethereum's
 default. An Ethereum block is finalised after 64 to 95 slots; set 95 to act on finalised state only.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import cached_property
 from math import inf

@@ -5,8 +5,6 @@ sequencer. They only choose and order transactions; everybody executes the block
 modelled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Protocol
 

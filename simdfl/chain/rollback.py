@@ -5,8 +5,6 @@ every gradient, so :class:`ExactRollbacks` undoes only the steps from an invalid
 step that begins with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Transactions: a call, its nonce, its fees and the sender's signature, with a real serialised size."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any

@@ -6,8 +6,6 @@ honest, online and trusted by all. The dealer is the job's owner, and is located
 Peers report missing gradients on chain; the contracts then ask the dealer for the output.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from contracts_model import Phase

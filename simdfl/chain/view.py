@@ -4,8 +4,6 @@ By default all peers share the chain's own index and storage, which include a bl
 With ``network.knowledge: local`` each has a replica that ends at the last block delivered to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``simdfl audit``, ``verify-certificate`` and ``export``: the commands that check a published run."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

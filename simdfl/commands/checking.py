@@ -1,7 +1,5 @@
 """``simdfl live`` and ``doctor``: checks of the simulator and of this machine."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from typing import Any

@@ -1,7 +1,5 @@
 """What the commands share: exit statuses, the parser, and options that several have."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import signal

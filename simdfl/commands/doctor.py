@@ -1,7 +1,5 @@
 """``simdfl doctor``: what this machine offers, and whether its device computes as verification needs it."""
 
-from __future__ import annotations
-
 import os
 import platform
 from collections.abc import Callable, Iterator

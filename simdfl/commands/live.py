@@ -1,7 +1,5 @@
 """``simdfl live``: a scenario in real processes, written as a run folder like any other."""
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Sequence

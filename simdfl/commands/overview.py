@@ -1,7 +1,5 @@
 """``simdfl --help`` and ``list``: the commands by what they are for, and what a scenario can name."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 from typing import Any

@@ -1,7 +1,5 @@
 """``simdfl report`` and ``replay``: a folder of results as a page."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from contextlib import chdir

@@ -1,7 +1,5 @@
 """``simdfl matrix`` and ``incentives``: the shipped studies."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

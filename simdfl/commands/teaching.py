@@ -1,7 +1,5 @@
 """``simdfl lab`` and ``contest``: the commands for a class."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

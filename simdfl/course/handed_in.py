@@ -1,7 +1,5 @@
 """The line that a notebook prints to be handed in: what it should say, and whether a student's agrees."""
 
-from __future__ import annotations
-
 import io
 import re
 from contextlib import redirect_stdout

@@ -1,7 +1,5 @@
 """The course as ``simdfl lab`` serves and marks it."""
 
-from __future__ import annotations
-
 from simdfl.course import handed_in, site
 from simdfl.course.units import UNITS
 from simdfl.lab.hosted_course import Course

@@ -1,7 +1,5 @@
 """The lecturer's notes: templates whose numbers are read from the runs that the unit's lab page carries."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

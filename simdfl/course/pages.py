@@ -1,7 +1,5 @@
 """The pages of the course and the contest: their templates, and how they are written."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The students' pages and notebooks, which need no run: the lab serves them, and an export writes them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -6,8 +6,6 @@ In a notebook, a fence ``python task`` is a cell for the student; the fences of 
 order.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ distinct bytes, however many peers and contracts ask. :class:`BeaconScheme` deal
 :class:`CommitScheme` deals hashes, which nobody but the dealer can open.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -9,8 +9,6 @@ References
 .. [2] Schnorr, *Efficient identification and signatures for smart cards*, CRYPTO 1989.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

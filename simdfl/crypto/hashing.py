@@ -8,8 +8,6 @@ References
 .. [1] FIPS 180-4 (SHA-256), FIPS 202 (SHAKE-128); Keccak-256 with the padding that Ethereum kept.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 

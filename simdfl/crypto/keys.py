@@ -1,7 +1,5 @@
 """Keys of the sharings: a scalar sk and the point pk = sk h."""
 
-from __future__ import annotations
-
 from simdfl.crypto.groups.base import Group, Point
 
 

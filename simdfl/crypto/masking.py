@@ -10,8 +10,6 @@ Bonawitz et al., "Practical secure aggregation for privacy-preserving machine le
 without the parts against an active server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 

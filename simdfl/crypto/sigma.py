@@ -14,8 +14,6 @@ References
 .. [2] Bernhard, Pereira and Warinschi, *How not to prove yourself*, ASIACRYPT 2012.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -8,8 +8,6 @@ References
 .. [1] RFC 6979 (deterministic nonces); SEC 1 v2, section 4.1.6 (recovery); EIP-2 (low s).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import cached_property
 

@@ -5,8 +5,6 @@ so that any outsider can recompute any gradient. Which samples a peer trains on 
 shards are in ``partition``, and data poisoning is in ``poison``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """Where data can be read in two ways, and the wrong one would spoil a run, a reader refuses to guess."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Label encoding: from texts, booleans and numbers with gaps to classes numbered from 0."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

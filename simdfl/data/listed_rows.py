@@ -1,7 +1,5 @@
 """The rows that a partition's index lists name; whatever reads the data holds out others for testing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

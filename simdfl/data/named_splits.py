@@ -1,7 +1,5 @@
 """Choosing the test data among named parts, and telling the user which part served as what."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ A scenario asks these records before any sample is read. To add a reader, write 
 ``simdfl/data/loaders`` and its record in :data:`READERS`.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from contextlib import suppress

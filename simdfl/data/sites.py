@@ -3,8 +3,6 @@
 :mod:`simdfl.data.splits` decides which parts are for testing.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Samples that are mostly zeros, such as bags of words; only the rows that are asked for become dense."""
 
-from __future__ import annotations
-
 import struct
 import sys
 from collections.abc import Callable, Iterator, Sequence

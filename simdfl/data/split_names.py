@@ -1,7 +1,5 @@
 """The words by which people name training, validation and test data, in files, folders and keys."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence

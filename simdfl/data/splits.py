@@ -3,8 +3,6 @@
 Names decide, never content, so that an audit comes to the same result from a manifest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

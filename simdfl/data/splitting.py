@@ -1,7 +1,5 @@
 """The split of samples into a training and a test set."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import numpy as np

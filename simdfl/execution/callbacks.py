@@ -1,7 +1,5 @@
 """The user's callback for each evaluation. It runs in the caller's process, wherever the run is computed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from multiprocessing.connection import Connection

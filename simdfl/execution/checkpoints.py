@@ -1,7 +1,5 @@
 """Where a run's progress lies while it runs, and what it is bound to."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A Dask cluster that is there already, as an executor like any other."""
 
-from __future__ import annotations
-
 import logging
 import os
 import time

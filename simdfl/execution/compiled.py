@@ -4,8 +4,6 @@ JAX keeps every program that it has compiled, a few megabytes each. A sweep over
 batch sizes compiles new ones for each point and never uses them again.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """What a sweep will take, before it starts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simdfl.errors import on_one_line

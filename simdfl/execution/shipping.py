@@ -3,8 +3,6 @@
 Objects in a scenario and the files that it names travel inside the scenario. This is for ``module:Name``.
 """
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import importlib

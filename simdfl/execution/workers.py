@@ -4,8 +4,6 @@ The libraries are imported once for all workers. The server must not start JAX: 
 JAX's threads run hangs, so no module that :mod:`simdfl.execution.preloaded` imports may compute anything.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal

@@ -4,8 +4,6 @@ Until revision 0.10.0.dev0, a manifest listed only what differed from the defaul
 ``defaults.yaml`` has them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from copy import deepcopy
 from functools import cache

@@ -1,7 +1,5 @@
 """A stored run's model, made as its release made it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

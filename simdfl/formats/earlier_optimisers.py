@@ -1,7 +1,5 @@
 """A stored run's optimisers, made as its release made them."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

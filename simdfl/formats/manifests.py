@@ -1,7 +1,5 @@
 """The manifests of earlier releases, in today's format."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The keys and values that stored scenarios and manifests can hold, and today's scenarios cannot."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ A manifest signs its revision as ``version``, and a provenance states it as ``ru
 the release that introduced it.
 """
 
-from __future__ import annotations
-
 FIRST_COMMIT = "42a25db"
 """Release 0.1.0, whose protocol is no longer executed; its formats are those of version 1."""
 

@@ -1,7 +1,5 @@
 """The explicit arguments with which today's code rebuilds a stored run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

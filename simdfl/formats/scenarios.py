@@ -1,7 +1,5 @@
 """The ``scenario.yaml`` of a run folder of an earlier release, as a scenario of today."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

@@ -5,8 +5,6 @@ Arithmetic is exact until the last rounding, so ``30%`` gives the same float as 
 with two readings, such as ``1,000``, is refused with both.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Mapping

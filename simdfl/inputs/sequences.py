@@ -1,7 +1,5 @@
 """Python's many sequences, where a scenario takes a list."""
 
-from __future__ import annotations
-
 from collections.abc import KeysView, Sequence, ValuesView
 from typing import Any
 

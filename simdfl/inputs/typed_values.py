@@ -4,8 +4,6 @@ Keys of a scenario and parameters of classes and functions are read alike. A val
 is never changed, and one that fits no type is returned as it is, for its check to refuse.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Actors: a name, an inbox, a life, and side activities."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Generator
 from typing import Any

@@ -7,8 +7,6 @@ A network has many times more to do than its actors. It is an *engine*: it keeps
 whenever that is due before the next event, and moves the clock itself. So SimPy sees only what actors do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappush
 from math import inf

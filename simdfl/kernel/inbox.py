@@ -7,8 +7,6 @@ A network may keep deliveries back that wake and call nobody, and that no check 
 The inbox takes them before anybody looks into it, and tells the network after how many more a wait can end.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The answers of a class, read from a table as a form, a spreadsheet or an editor has saved it."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """What a backdoor does to a run: digits with and without the mark, as its model and the twin's read them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Ten handwritten digits with the model's answers, with and without an attack, for the end of lesson 1."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -3,8 +3,6 @@
 An answer is read for certain only if all its words are known. Any other word could deny or weaken it.
 """
 
-from __future__ import annotations
-
 import re
 
 WORDS = ("nobody", "backwards", "forwards")

@@ -4,8 +4,6 @@ The course is built on the lab's settings and views, so the lab does not import 
 as the simulator finds a registered protocol.
 """
 
-from __future__ import annotations
-
 from pkgutil import resolve_name
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 Which answer is right follows from the run. The bounds that say so stand here and nowhere else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """The lab's page: one file with its style and its script, and a policy that allows nothing else."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

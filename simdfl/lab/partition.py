@@ -1,7 +1,5 @@
 """A network partition that begins with a given step, whenever a run gets there."""
 
-from __future__ import annotations
-
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import SpellConfig
 from simdfl.simulation import build

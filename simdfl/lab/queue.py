@@ -5,8 +5,6 @@ others wait: neither a page, nor an address with many pages. A long run does not
 while the next one begins beside it. Equal questions share one run, and results are kept.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

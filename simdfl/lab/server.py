@@ -5,8 +5,6 @@ lab through a lecturer's browser. What is too long, too slow or too much is refu
 written down about who asked.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import socket

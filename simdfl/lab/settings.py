@@ -4,8 +4,6 @@ The lab never takes a scenario. It makes one from these settings, so classes, fi
 expressed.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator

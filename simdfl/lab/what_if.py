@@ -1,7 +1,5 @@
 """The scenario of a what-if: a change is judged by the liars who are left at its step."""
 
-from __future__ import annotations
-
 from simdfl.errors import UserError
 from simdfl.lab.partition import partitioned
 from simdfl.lab.settings import Settings

@@ -1,7 +1,5 @@
 """What the words mean that the lab and the lessons use, next to those that the code has for them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

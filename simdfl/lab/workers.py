@@ -4,8 +4,6 @@ They run at a lower priority, so that the lecturer's slides stay smooth, and wit
 takes too long is ended with its process; one more process than are needed stands by, as a new one takes seconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

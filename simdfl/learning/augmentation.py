@@ -5,8 +5,6 @@ It is a part of the gradient's program, and its draws follow from the key of the
 shipped ones draw by Threefry alone and only move numbers, which gives the same bits with every release of JAX.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal

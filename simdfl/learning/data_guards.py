@@ -3,8 +3,6 @@
 Both look at a bounded number of drawn samples, the *probes*, so that large data cost little.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import replace

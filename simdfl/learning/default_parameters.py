@@ -1,7 +1,5 @@
 """The default parameters of the shipped data sets, models and optimisers, written out for a run's record."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -19,8 +19,6 @@ models reach (Llama 3: 38 to 43 % in bfloat16, arXiv:2407.21783, table 4). ``nod
 of these. A DGX H100 has 112 cores, 14 for each GPU; the RTX 4090 stands in a desktop with eight.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 PORTABLE_FACTOR = 2.0

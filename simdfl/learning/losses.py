@@ -3,8 +3,6 @@
 The first metric of a loss is the one that tables and plots call ``accuracy``: higher is better, and 1 is perfect.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """A device profile of this machine, measured with the code that peers run."""
 
-from __future__ import annotations
-
 import timeit
 from collections.abc import Callable
 from itertools import count

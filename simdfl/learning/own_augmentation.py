@@ -1,7 +1,5 @@
 """The user's own augmentation, checked for mistakes that would freeze its draws or hide them from an audit."""
 
-from __future__ import annotations
-
 import pickle
 import random  # noqa: TID251 - only its state is read
 from collections.abc import Callable, Mapping

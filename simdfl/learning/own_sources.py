@@ -1,7 +1,5 @@
 """The user's code that the settings ``learning`` name: its hashes for the manifest, and its framework."""
 
-from __future__ import annotations
-
 import hashlib
 import inspect
 import re

@@ -8,8 +8,6 @@ tells on which test samples its success shows: :meth:`Poison.goal`.
 Left out: samples that are not in the training set to begin with; peers hold public data (``data``).
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 

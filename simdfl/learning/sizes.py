@@ -5,8 +5,6 @@ cost profile. Every size of a message and every duration that grows with the mod
 taken from a vector; training, hashing and verification use the stand-in's own values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

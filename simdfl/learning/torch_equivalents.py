@@ -3,8 +3,6 @@
 A scenario reads the usual ones itself, see :mod:`simdfl.plugins.torch_recipes`; they get here only past it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.errors import UserError

@@ -3,8 +3,6 @@
 The content tells the format, not the name. No reader runs code from the file.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import re

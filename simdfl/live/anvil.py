@@ -1,7 +1,5 @@
 """Foundry's anvil as a child process: an Ethereum node on loopback that makes a block when it is told to."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The peers' processes, as the supervisor sees them. None outlives it, however it ends."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress

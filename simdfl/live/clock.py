@@ -1,7 +1,5 @@
 """The wall clock: it runs the peers' generators as the simulator's clock does, each event when it is due."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import defaultdict

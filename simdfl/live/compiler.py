@@ -1,7 +1,5 @@
 """The Vyper contracts of the package, compiled once and then read from the cache."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Deploying a job's Vyper contracts on an Ethereum node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

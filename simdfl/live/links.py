@@ -4,8 +4,6 @@ There are two connections from each peer to each other one. Control frames overt
 uplink equally among their targets. Congestion control plays no part: loopback loses nothing and has no delay.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

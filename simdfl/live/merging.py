@@ -4,8 +4,6 @@ Blocks and journals are replayed in the order of their times, on a world whose p
 the tables and the publication for auditors are the simulator's own.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field, fields
 from functools import partial

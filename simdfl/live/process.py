@@ -1,7 +1,5 @@
 """One peer's process: the simulator's peer on the wall clock, TCP sockets and its own replica of the chain."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import traceback

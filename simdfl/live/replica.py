@@ -5,8 +5,6 @@ receipt. So a peer has its own index and storage, which end at the last block th
 run compares the two implementations of the contracts. Gas and fees are the node's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -3,8 +3,6 @@
 Run as a program, it installs anvil unless there is one.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A JSON-RPC client for the Ethereum node on this machine, over one WebSocket."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import suppress

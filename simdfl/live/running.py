@@ -1,7 +1,5 @@
 """A live run from its scenario to its result."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What a live run can do. Every other setting is refused, also one that is added to scenarios later."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simdfl.chain.profiles import ELASTICITY, MAX_CHANGE_DENOMINATOR

@@ -3,8 +3,6 @@
 It plays the job's owner and the chain's consensus, and passes nothing from one peer to another but their ports.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence

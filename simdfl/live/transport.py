@@ -1,7 +1,5 @@
 """The port :class:`~simdfl.peers.ports.Transport` on TCP sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections import Counter

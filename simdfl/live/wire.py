@@ -12,8 +12,6 @@ The length is checked before anything is buffered, and the signature before anyt
 the size of a payload from its content, so no sender can misstate it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Any, NamedTuple
 

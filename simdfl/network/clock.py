@@ -4,8 +4,6 @@ SimPy's clock is a float of seconds. A nanosecond k stands for the float ``k / 1
 are exact inverses on such floats for the first 50 days.
 """
 
-from __future__ import annotations
-
 from math import isinf
 
 NS = 1_000_000_000

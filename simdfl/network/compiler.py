@@ -11,8 +11,6 @@ A lock lets one process compile at a time. The others go on in Python, and load 
 would lose more than compiling takes.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import subprocess

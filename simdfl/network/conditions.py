@@ -6,8 +6,6 @@ the spread that the measured tables give. The heavy-tailed alternative, ``pareto
 and a tail of index 1.5. How conditions change over time is the business of :mod:`simdfl.network.schedule`.
 """
 
-from __future__ import annotations
-
 from array import array
 from dataclasses import dataclass, replace
 from math import isnan, nan

@@ -5,8 +5,6 @@ changes after validation, or that overrides its own checks, which is impossible 
 are deep-copied, and may hold only numbers, text, bytes, arrays, and simdfl's own records with well-typed fields.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import fields, is_dataclass
 from functools import cache

@@ -1,7 +1,5 @@
 """Detours of bulk messages around thin links and slow relays, which a shortest path does not avoid."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import pairwise
 from math import fsum

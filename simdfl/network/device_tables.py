@@ -1,7 +1,5 @@
 """A user's table of devices: speed, access link, region and times offline, for each peer."""
 
-from __future__ import annotations
-
 import io
 import math
 import re

@@ -10,8 +10,6 @@ rumor", SIAM Journal on Applied Mathematics 47(1), 1987: push needs log2 n + ln 
 graph.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

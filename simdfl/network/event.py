@@ -1,7 +1,5 @@
 """The engine ``event``: control messages on one heap in plain Python; the reference of the compiled engine."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

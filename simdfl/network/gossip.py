@@ -5,8 +5,6 @@ first copy of a message is delivered to the peer's inbox, and relayed after vali
 some message is younger than ``rest_s``, so that an idle network costs nothing and a run can end.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable

@@ -7,8 +7,6 @@ The cost is that of the training software. It falls on updates and models of any
 between peers, such as evidence. The traffic of chain and beacon, control messages and relaying are free.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field

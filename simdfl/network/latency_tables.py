@@ -1,7 +1,5 @@
 """A user's own latencies between sites: a matrix, or one row for each pair, as round trips or one way."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

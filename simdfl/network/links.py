@@ -6,8 +6,6 @@ numbers with 20 fractional bits. So both engines do the same integer arithmetic,
 Links are numbered: the n uplinks, the n downlinks, then each direction of the graph's links that has a bandwidth.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Messages as they travel: a slot (topic, step, sender), content, signature and real serialised size."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any

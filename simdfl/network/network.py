@@ -1,7 +1,5 @@
 """The network as actors see it: broadcasts, direct messages, admission control, and byte counts by class."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """How long bulk messages take on a network's slowest path: an estimate for deadlines and retries."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass

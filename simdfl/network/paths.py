@@ -1,7 +1,5 @@
 """Shortest paths on the overlay, through the peers that can relay now."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from typing import Any

@@ -12,8 +12,6 @@ libp2p specifications, pubsub/gossipsub/gossipsub-v1.1.md, "Peer Scoring". D. Vy
 attack-resilient message propagation in the Filecoin and ETH2.0 networks", arXiv 2007.02754, section 4.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, fields
 from math import inf

@@ -1,7 +1,5 @@
 """Latencies and bandwidths that a user's graph gives its links, and what follows for peers without a link."""
 
-from __future__ import annotations
-
 from math import inf
 
 import networkx as nx

@@ -8,8 +8,6 @@ A Byzantine relay accepts and announces a message like any other, and then stays
 a timeout, and for this message alone. They also leave a source or a path for one that is much faster.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Callable, Iterable

@@ -4,8 +4,6 @@ The factors of overlapping episodes multiply, but partitions must not overlap. A
 partition form one further side. The infrastructure host is reachable from every side.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

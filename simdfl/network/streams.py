@@ -6,8 +6,6 @@ start, until they carry the goodput of a long flow (:mod:`simdfl.network.through
 ten packets in a round trip, windows keep that size and open less often.
 """
 
-from __future__ import annotations
-
 from simdfl.network.clock import NEVER_NS, NS
 from simdfl.network.tcp import CUBIC, FIRST_WINDOW, IDEAL, MAXIMUM_TIMEOUT_NS, MINIMUM_TIMEOUT_NS
 from simdfl.network.throughput import steady_goodput

@@ -24,8 +24,6 @@ Queue 14(5), 2016, and Linux, net/ipv4/tcp_bbr.c. RFC 9438 (cubic), RFC 6928 (in
 4.1 (idle connections), RFC 8985 (detection of losses).
 """
 
-from __future__ import annotations
-
 from simdfl.network.clock import NEVER_NS
 
 IDEAL, BBR, CUBIC = range(3)

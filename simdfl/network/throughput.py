@@ -12,8 +12,6 @@ RFC 9438, section 5.1 (cubic's response function). M. Mathis, J. Semke, J. Mahda
 behavior of the TCP congestion avoidance algorithm", 1997. Linux, net/ipv4/tcp_bbr.c.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from math import inf, sqrt
 from typing import NamedTuple

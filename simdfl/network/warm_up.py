@@ -1,7 +1,5 @@
 """Tiny runs that call every compiled function of the network, so that numba loads or compiles each."""
 
-from __future__ import annotations
-
 from simdfl.kernel import Environment, Inbox
 from simdfl.network.compiled.transport import CompiledTransport
 from simdfl.network.conditions import equal_links

@@ -4,8 +4,6 @@ The times offline of ``peers.table`` take its link down. So do ``churn`` and a `
 which it also begins no gradient. A ``dropout`` loses the rest of one step's messages.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 Its clock is :class:`~simdfl.kernel.Environment`, and its chain :class:`~simdfl.chain.client.ChainClient`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from math import inf

@@ -5,8 +5,6 @@ effect in it, such as reveals in a protocol without a beacon. Byzantine peers co
 :class:`Coalition`, and see all gradients and everything else except unrevealed randomness.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Generator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Protocol

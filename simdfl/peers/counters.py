@@ -1,7 +1,5 @@
 """What a peer counts about itself for result tables and notices. No decision of a peer depends on it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 

@@ -7,8 +7,6 @@ topics, and a message is examined only once.
 Each source has its own quota. A Byzantine peer that names a far future block fills only that.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Invalid PVSS transcripts that a Byzantine dealer can publish, and that verification must reject."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol

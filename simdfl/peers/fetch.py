@@ -1,7 +1,5 @@
 """The one loop by which a peer gets data that it lacks: ask, wait, and ask again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from math import inf
 from typing import Any

@@ -7,8 +7,6 @@
   rejected one occupies both links with the bytes that leave before the reset arrives.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

@@ -3,8 +3,6 @@
 Otherwise honest peers would have to make sense of it, and the protocol might remove one of them.
 """
 
-from __future__ import annotations
-
 import inspect
 import typing
 from collections.abc import Callable, Sequence, Set

@@ -8,8 +8,6 @@ implement all of them. A peer is handed its adapters in its :class:`~simdfl.peer
 ``tests/layers`` holds ``protocols/verified/`` to the names that are declared here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """What a Byzantine peer can see and do beside its protocol's process: everything but break keys."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace

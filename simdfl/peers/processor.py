@@ -1,7 +1,5 @@
 """A peer's one device: a pre-emptive priority queue of work in simulated time."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Attacks remember vectors: a stale gradient, a direction, what the coalition send
 a step, such as the activations of one micro-batch, gets an attack and a coalition's memory of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Counts what became of the updates that peers owed: used, late or skipped. No protocol reads it."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator
 

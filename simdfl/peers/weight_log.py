@@ -1,7 +1,5 @@
 """Collects the weights that aggregators give to the peers' updates. No protocol reads it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The choice among the unbeaten designs, and the table and sentences that explain it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property

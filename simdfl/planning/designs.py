@@ -1,7 +1,5 @@
 """A job, and the designs that could carry it out. A key that the job states is the same in all of them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from copy import deepcopy

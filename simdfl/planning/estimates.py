@@ -1,7 +1,5 @@
 """From a few simulated rounds of a design, calm and under attack, to the hours and money of the whole job."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

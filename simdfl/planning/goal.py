@@ -1,7 +1,5 @@
 """What a user asks of a design, and the prices that turn hours and fees into money."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, fields
 from numbers import Real

@@ -1,7 +1,5 @@
 """The plot of a plan."""
 
-from __future__ import annotations
-
 import io
 
 import numpy as np

@@ -5,8 +5,6 @@ lower bounds for all others. The search runs the next trial of each design that 
 until all unbeaten ones have had all their trials.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Bind a user's parameters to a class or function, checked against its signature and annotations."""
 
-from __future__ import annotations
-
 import inspect
 import math
 import types

@@ -5,8 +5,6 @@ the run: a module may import others at any time. So what a process has loaded is
 (:func:`loaded_sources`) and compared before the result is used again (:func:`are_current`).
 """
 
-from __future__ import annotations
-
 import csv
 import hashlib
 import importlib.util

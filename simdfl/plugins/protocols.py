@@ -5,8 +5,6 @@ ask its :class:`Traits`. They stand here, and not beside the protocols' setups
 (:mod:`simdfl.simulation.setups`), so that loading a scenario or a result imports no JAX.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace

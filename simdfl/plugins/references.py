@@ -1,7 +1,5 @@
 """Python objects in a scenario: each is a name that also holds what it stands for."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

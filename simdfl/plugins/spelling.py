@@ -3,8 +3,6 @@
 A name that is known exactly always means itself. Another spelling counts only if it fits one known name.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Collection, Mapping

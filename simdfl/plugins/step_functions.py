@@ -1,7 +1,5 @@
 """A user's learning rates as a plain function of the step, which is called once for each step of a run."""
 
-from __future__ import annotations
-
 import inspect
 import math
 from collections.abc import Callable, Hashable, Mapping

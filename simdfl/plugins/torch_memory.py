@@ -1,7 +1,5 @@
 """The check that a torch module's parameters share no memory, which no copy of the module would keep."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from itertools import combinations

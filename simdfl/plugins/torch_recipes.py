@@ -3,8 +3,6 @@
 An option is honoured or refused by name. Torch is imported only to build a class that a scenario names.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 import warnings

@@ -7,8 +7,6 @@ An aggregator that misses its deadline is replaced for that step by the next pee
 models differ nevertheless return to the most common one (:mod:`~simdfl.protocols.state_sync`).
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Callable
 from dataclasses import replace

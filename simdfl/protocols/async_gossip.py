@@ -24,8 +24,6 @@ Blot, Picard, Cord, Thome, "Gossip training for deep learning", arXiv 1611.09726
 Lian, Zhang, Zhang, Liu, "Asynchronous decentralized parallel stochastic gradient descent", ICML 2018 (AD-PSGD).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -1,7 +1,5 @@
 """What the unprotected baselines share: public batches, no checks, no chain."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ Only a round's cohort downloads the weights, computes and uploads. An idle clien
 and holds no weights, so a round costs the same in any population. The server's model is that of the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

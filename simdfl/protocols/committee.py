@@ -1,7 +1,5 @@
 """Committee consensus, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import ceil, copysign, inf, isfinite, log1p
 from typing import Any, ClassVar

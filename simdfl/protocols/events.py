@@ -1,7 +1,5 @@
 """What protocols tell whoever watches a run: trace events that any protocol can emit."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import ClassVar
 

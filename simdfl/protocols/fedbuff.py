@@ -1,7 +1,5 @@
 """FedBuff, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -13,8 +13,6 @@ honest at once.
 Omniscient attackers see every peer's model as it is at that instant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

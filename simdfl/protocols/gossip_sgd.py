@@ -25,8 +25,6 @@ He, Karimireddy, Jaggi, "Byzantine-robust decentralized learning via ClippedGoss
 (adapt, then combine).
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.kernel.actor import Life

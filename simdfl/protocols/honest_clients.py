@@ -1,7 +1,5 @@
 """The stopping condition that all servers share: a run ends when no honest client is left."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Protocol
 

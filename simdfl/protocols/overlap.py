@@ -9,8 +9,6 @@ An early update starts from a forecast (:mod:`simdfl.learning.optimisation.forec
 other starting weights, as after a skipped step, a rollback or a state sync, the peer computes it anew.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

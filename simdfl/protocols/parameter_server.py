@@ -3,8 +3,6 @@
 Its variant with client sampling is in :mod:`~simdfl.protocols.client_sampling`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import numpy as np

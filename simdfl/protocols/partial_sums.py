@@ -8,8 +8,6 @@ A message has the size of a sum, but holds its terms. The aggregate is therefore
 bit, and a quantised sum is not rounded again at each hop.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field

@@ -11,8 +11,6 @@ De Vos, Farhadkhani, Guerraoui, Kermarrec, Pires, Sharma, "Epidemic Learning: bo
 randomized communication", NeurIPS 2023 (EL-Local and EL-Oracle).
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 

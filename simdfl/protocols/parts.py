@@ -4,8 +4,6 @@ A gradient is zero-padded and split into as many parts as there are active peers
 function of committed bytes, so it is computed once per distinct content and shared by all who need it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property, partial

@@ -4,8 +4,6 @@ A ring loads all access links evenly, which trees of shortest paths do not. But 
 connection for each peer. So it is used where links limit the exchange, and not latency or TCP.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace

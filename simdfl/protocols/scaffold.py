@@ -1,7 +1,5 @@
 """SCAFFOLD, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

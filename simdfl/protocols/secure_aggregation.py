@@ -3,8 +3,6 @@
 This file has the rounds and their costs; :mod:`simdfl.crypto.masking` has the cryptography.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field

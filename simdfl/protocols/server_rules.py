@@ -1,7 +1,5 @@
 """What all servers share, shipped or written as a ``Node``: their deadline, and when clients' faults strike."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ the others lack, thus learns of it in its next exchange. It goes on training whi
 applies the aggregates of that time to the downloaded state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Peers hold digests. Two peers with the same digest hold the same parameters, so 
 from one state by one aggregate is computed once however many peers make it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass

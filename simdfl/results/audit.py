@@ -1,7 +1,5 @@
 """An audit as an object, for scripts and notebooks."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

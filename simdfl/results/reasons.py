@@ -4,8 +4,6 @@ Blocks hash these reasons, so their text can never change. Tables keep that text
 Only sentences and sheets for people show the translation.
 """
 
-from __future__ import annotations
-
 TRANSLATIONS = {
     # Aborts
     "the pot does not cover the promised rewards": "the reward pool does not cover the promised rewards",

@@ -1,7 +1,5 @@
 """A table of text, ready for the terminal, HTML or LaTeX."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -7,8 +7,6 @@ its entries take no marks.
 A protocol lists the keys that only it and its like read (``Traits.keys``), as no field knows a user's protocol.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Loading a scenario must be quick, and the registries import JAX. So their names 
 ``python -m simdfl.catalogue`` writes again and a test compares with them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from functools import cache

@@ -4,8 +4,6 @@ Only lists of types and annotations are added, so the strict schema, from which 
 taking them away.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.scenario.catalogue import KINDS_AT, names_at

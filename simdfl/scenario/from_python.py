@@ -1,7 +1,5 @@
 """Scenarios and sweeps given in Python: a name, a file or a dict, with changes by key path."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any

@@ -5,8 +5,6 @@ The conditions stand on the keys' fields (:mod:`simdfl.scenario.applicability`).
 results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """What each key takes. It is read from the JSON Schema, so that no stage and no sentence can disagree with it."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

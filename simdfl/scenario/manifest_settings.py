@@ -1,7 +1,5 @@
 """What a job declares of its scenario: every setting in full, so that no reader depends on a default."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """The protocols and aggregators under which differential privacy would be void."""
 
-from __future__ import annotations
-
 from simdfl.plugins.protocols import SHIPPED, Traits, known_traits, shipped_with
 from simdfl.scenario.fields import mistake
 from simdfl.scenario.sections import Privacy, Protocol

@@ -1,7 +1,5 @@
 """A checked scenario's optimisers, and whether each has a learning rate which it can use in its role."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import inf
 from typing import Any, NamedTuple

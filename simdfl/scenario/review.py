@@ -1,7 +1,5 @@
 """File, line and hint for the mistakes that show only in a run's assembly, which knows keys but no origins."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

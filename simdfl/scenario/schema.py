@@ -1,7 +1,5 @@
 """A whole scenario: its sections, and the checks that need more than one of them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import pathlib

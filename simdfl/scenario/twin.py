@@ -4,8 +4,6 @@ Overhead is a ratio to it. It has no attackers, as it would not survive them, bu
 peers, which belong to the conditions, and a job's overlap and restarts, which belong to the method.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from pydantic import BaseModel

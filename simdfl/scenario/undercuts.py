@@ -4,8 +4,6 @@ A change is what an option, an argument or a sweep sets on top of a scenario. Ea
 key, so a scenario that runs as it is written gets no word.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property

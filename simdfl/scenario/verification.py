@@ -5,8 +5,6 @@ The fields of these keys keep the defaults of the other protocols, which are als
 stated keys allow. A derived value never counts as stated, so ``model_fields_set`` tells the two apart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

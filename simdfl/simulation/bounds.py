@@ -1,7 +1,5 @@
 """Bounds on the number of peers that follow from a scenario alone, checked before anything is built."""
 
-from __future__ import annotations
-
 from simdfl.plugins.protocols import known_traits
 from simdfl.scenario import Scenario
 

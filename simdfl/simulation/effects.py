@@ -4,8 +4,6 @@ An attack affects the protocols that call the hooks which it overrides. Each pro
 traits, and a test compares these with the calls of a run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ Such a setting is refused if it acts in none of the runs that a command makes. I
 is fair, and the other runs state as a fact that they ignore it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The :class:`World`: the assembled parts of a run, its main loop and its termination."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The setting in which an attack has something to do."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 A row a scenario; nothing is run. The price of a gradient is the user's to name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The matrix as a table (Parquet and CSV), a Markdown page and a picture."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -136,12 +134,12 @@ def markdown(frame: pd.DataFrame, command: str) -> str:
     return "\n".join(lines)
 
 
-def _is_idle(row: pd.Series[Any]) -> bool:
+def _is_idle(row: pd.Series) -> bool:
     """Return whether a row's attack never acted; a table without that column does not tell."""
     return not row.get("acted", True)
 
 
-def _line(row: pd.Series[Any]) -> str:
+def _line(row: pd.Series) -> str:
     if _is_idle(row):
         return f"| `{row['attack']}` | never acted |" + " – |" * (len(HEADINGS) - 2)
     after = "–" if pd.isna(row["last_removed_after"]) else f"{row['last_removed_after']:.0f}"

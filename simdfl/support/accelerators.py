@@ -3,8 +3,6 @@
 Nothing here imports JAX. Asking JAX would start its backend, which takes a TPU away from all other processes.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

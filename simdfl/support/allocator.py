@@ -4,8 +4,6 @@ glibc maps each block of over 32 MiB anew, and for smaller ones it depends on wh
 Touching such fresh memory takes several times as long as a copy.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import platform

@@ -1,7 +1,5 @@
 """The cores that a batch system has granted to this process; it need not bind the process to them."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

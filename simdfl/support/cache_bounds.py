@@ -1,7 +1,5 @@
 """The bounds of the cache folder, and the tidying after each run or sweep that keeps them."""
 
-from __future__ import annotations
-
 import math
 import os
 import stat

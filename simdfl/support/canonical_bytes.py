@@ -5,8 +5,6 @@ are written field by field with :class:`Writer` and read back with the strict :c
 not encoded: the reader knows them from the job manifest.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Self
 

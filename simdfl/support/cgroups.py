@@ -3,8 +3,6 @@
 Docker's ``--cpus`` and Kubernetes' limits are quotas of processor time: the process still sees all cores.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import inf
 from pathlib import Path

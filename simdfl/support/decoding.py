@@ -1,7 +1,5 @@
 """Text from the bytes of a user's file, in the encodings that editors and spreadsheets write."""
 
-from __future__ import annotations
-
 import math
 
 ENCODINGS = ["utf_8", "utf_16", "utf_32", "cp1252"]

@@ -8,8 +8,6 @@ Wherever a file lies, :func:`write_whole` writes it all or nothing. :func:`locke
 from writing one folder at once.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import platform

@@ -1,7 +1,5 @@
 """Numbers, shares, durations and lists as text; :mod:`simdfl.units` has bytes and money."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 NONE = "–"

@@ -10,8 +10,6 @@ References
 Cody and Waite, "Software manual for the elementary functions", 1980 (argument reduction in two parts).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import factorial
 

@@ -5,8 +5,6 @@ interrupt there was forgotten, and the run went on. Processes that are started i
 back: one that shall end by SIGTERM must not be started while that is held.
 """
 
-from __future__ import annotations
-
 import gc
 import signal
 import sys

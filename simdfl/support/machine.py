@@ -1,7 +1,5 @@
 """The operating system that simdfl runs on, and the cores and memory that it may use there."""
 
-from __future__ import annotations
-
 import math
 import os
 import signal

@@ -4,8 +4,6 @@ A public proof is checked for real once per distinct bytes and the verdict share
 pays for its own check. The key must therefore hold *everything* the result depends on.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Callable, Hashable
 from typing import Any

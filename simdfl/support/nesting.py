@@ -3,8 +3,6 @@
 py-ecc raises Python's recursion limit so far that the parser would overflow the stack, and kill the process.
 """
 
-from __future__ import annotations
-
 import re
 
 import numpy as np

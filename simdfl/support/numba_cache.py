@@ -1,7 +1,5 @@
 """Numba's cache of machine code, as an option: a full disk or a damaged file only costs the time to compile."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The file is refused only once simdfl needs that package. Until then the user's script may import it.
 """
 
-from __future__ import annotations
-
 import sys
 import traceback
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Pure functions on large buffers, on this process's cores: NumPy and hashlib release the interpreter's lock."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context

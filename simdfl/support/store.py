@@ -9,8 +9,6 @@ computed again. The header binds the file to one scenario, revision and arithmet
 that a result depends on, as in :mod:`simdfl.support.memo`.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

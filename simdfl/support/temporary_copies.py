@@ -4,8 +4,6 @@ They lie in a temporary folder that only its owner can enter, and end with the l
 process locks and marks the folder, so a later one can tell that of a killed process, and remove it.
 """
 
-from __future__ import annotations
-
 import atexit
 import fcntl
 import hashlib

@@ -1,7 +1,5 @@
 """Nested dicts and lists, as YAML and JSON give them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

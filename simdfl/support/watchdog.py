@@ -4,8 +4,6 @@ A stranger's files can ask for any size, and compiled code can hold up a whole p
 So the command runs in a process of its own, and this one watches it.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """The check of a user's adversary."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace

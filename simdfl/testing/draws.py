@@ -1,7 +1,5 @@
 """Checks of what is random: topologies, the determinism of a run, and rates."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

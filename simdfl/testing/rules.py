@@ -1,7 +1,5 @@
 """The check of a user's aggregator."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Turns of a small least-squares problem, to try a behaviour on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cache, cached_property

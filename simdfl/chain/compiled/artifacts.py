@@ -3,8 +3,6 @@
 Every function here raises a ValueError that names the cure; its caller knows the file.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """A compiled contract as an entry of ``Node.contracts``. This module works without the extra ``compiled``."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence, Sized

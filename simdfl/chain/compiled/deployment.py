@@ -1,7 +1,5 @@
 """A deployment in which some contracts are compiled, and the others are Python classes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

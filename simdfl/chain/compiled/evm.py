@@ -3,8 +3,6 @@
 The chain keeps signatures, nonces and fees. Its wallets are the EVM's balances.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Mapping
 from functools import cache, partial

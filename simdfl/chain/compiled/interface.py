@@ -1,7 +1,5 @@
 """A contract's ABI: calldata for its functions, and the meaning of its logs and revert data."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

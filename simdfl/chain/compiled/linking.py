@@ -4,8 +4,6 @@ A placeholder has the 40 characters of an address. Until solc 0.5, and in Truffl
 library's name; since then it holds a hash of ``source:Name``.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping

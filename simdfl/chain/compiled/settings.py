@@ -1,7 +1,5 @@
 """What compiled contracts notice of a chain's settings. This module works without the extra ``compiled``."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from contracts_model.gas import TX_GAS_CAP

@@ -4,8 +4,6 @@ py-evm's own state is a Merkle trie with its own balances. A simulation needs no
 balances with the chain, and to read the state of past blocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """ERC-20 transfers, which are recognised by their logs whether or not an ABI declares them."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from decimal import Decimal

@@ -3,8 +3,6 @@
 Addresses are 20 bytes, and arrays and structs are tuples.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from decimal import Decimal

@@ -3,8 +3,6 @@
 It may import its parent's modules, and what these may.
 """
 
-from __future__ import annotations
-
 from simdfl.chain.sources.base import QUANTILE, BlockSource, Found
 from simdfl.chain.sources.poisson import Poisson
 from simdfl.chain.sources.rollup import Rollup

@@ -5,8 +5,6 @@ guarantee that k more blocks are made within ``span_s(k)`` seconds: always if bl
 probability :data:`QUANTILE`. Deadlines and timeouts are derived from that.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, fields
@@ -81,7 +79,7 @@ class BlockSource(ABC):
 
     def params(self) -> dict[str, Any]:
         """Return the parameters beside the block time, as the deployment declares them: floats stay floats."""
-        real = {field.name for field in fields(self) if field.type == "float"}
+        real = {field.name for field in fields(self) if field.type is float}
         own = {key: value for key, value in asdict(self).items() if key != "block_time_s"}
         return {key: float(value) if key in real else value for key, value in own.items()}
 

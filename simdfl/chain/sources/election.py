@@ -5,8 +5,6 @@ and the turn's number, so that the order is public and everybody, the audit incl
 leaves out: stakes that change, and secret election: all leaders are known ahead of time.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Proof of work: blocks are found by chance, and sometimes two on the same parent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

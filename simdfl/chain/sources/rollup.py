@@ -1,7 +1,5 @@
 """A rollup: a sequencer's blocks at once, and behind them batches on the layer below."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

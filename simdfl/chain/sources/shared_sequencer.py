@@ -6,8 +6,6 @@ own blocks against targeted transactions (:mod:`simdfl.chain.leaders`). Not mode
 election, forced inclusion through layer 1, and bid shading.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Slots: one block per fixed interval, except for missed slots."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ It imports nothing of simdfl, so that it starts quickly. Questions are pickled. 
 followed by the float32 values of an array if the line has a ``shape``: the referee unpickles nothing.
 """
 
-from __future__ import annotations
-
 import importlib.machinery
 import importlib.util
 import json

@@ -1,7 +1,5 @@
 """One game: a simulated training with a parameter server, in which one attack meets one aggregator."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path

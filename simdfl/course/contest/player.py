@@ -3,8 +3,6 @@
 This contains accidents and tells whose they are. It is no sandbox: the process has the user's rights.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

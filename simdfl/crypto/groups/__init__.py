@@ -3,8 +3,6 @@
 It may import its parent's modules, and what these may, but no package beside it.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 from simdfl.crypto.groups.arkworks import Bls12381Fast

@@ -4,8 +4,6 @@ Traps that this wrapper closes: ``Scalar(int)`` reduces silently and modulo the 
 ``multiexp_unchecked`` cuts lists of unequal lengths, and some non-canonical encodings of infinity decode.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from functools import cached_property, lru_cache

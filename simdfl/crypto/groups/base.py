@@ -4,8 +4,6 @@ Written additively: ``mul(k, P)`` is what papers write as ``P^k``. Points are op
 implementation (treat them as immutable); only their encodings travel.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from functools import cached_property

@@ -11,8 +11,6 @@ the Pollard and elliptic curve methods of factorization", Mathematics of Computa
 many numbers).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import reduce
 from typing import Any

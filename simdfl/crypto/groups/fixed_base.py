@@ -4,8 +4,6 @@ With windows of w bits the table holds ``ceil(255 / w)`` rows of 2^w - 1 points.
 additions (a fifth of a general multiplication), the table about 800 kB and the time of 40 products.
 """
 
-from __future__ import annotations
-
 from simdfl.crypto.groups.base import Group, Point
 
 WINDOW_BITS = 7

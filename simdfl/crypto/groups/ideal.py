@@ -6,8 +6,6 @@ crude dishonest behaviour. It stands for a trusted beacon in large sweeps, where
 time; simulated time is charged all the same. To open a secret takes 0.3 % less gas: most of its bytes are zero.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from simdfl.crypto.groups import curve

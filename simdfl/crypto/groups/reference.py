@@ -3,8 +3,6 @@
 py_ecc takes 0.4 s to import and is therefore imported at first use.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache
 from types import ModuleType

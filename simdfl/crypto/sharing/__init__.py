@@ -6,8 +6,6 @@ is the smallest and fastest and can pack many secrets into one sharing, ``schoen
 It may import its parent's modules, and what these may; of the packages beside it, only ``groups``.
 """
 
-from __future__ import annotations
-
 from simdfl.crypto.sharing.base import Dealing, Setting, SharingScheme
 from simdfl.crypto.sharing.ldei import Ldei
 from simdfl.crypto.sharing.schoenmakers import Schoenmakers

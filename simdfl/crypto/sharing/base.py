@@ -13,8 +13,6 @@ transmitted announcement (square root and subgroup check) costs as much as recom
 challenge.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace

@@ -17,8 +17,6 @@ References
    ASIACRYPT 2020: low-degree exponent interpolation, and packed sharings (section 3).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

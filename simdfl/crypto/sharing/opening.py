@@ -5,8 +5,6 @@ The same for all schemes. An honest dealer reveals s = p(0), 32 bytes, checked a
 give ``s h``. Both ways lead to the same point.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from simdfl.crypto import dleq

@@ -3,8 +3,6 @@
 Coefficients are listed from the constant upwards. Receivers own the points 1 .. n; secrets sit at 0, -1, ….
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from math import factorial

@@ -10,8 +10,6 @@ References
    voting*, CRYPTO 1999, section 3.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

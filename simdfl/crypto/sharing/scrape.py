@@ -12,8 +12,6 @@ References
    (the protocol under DDH).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

@@ -4,8 +4,6 @@ The three schemes differ in how many there are and in which points are the encry
 have fixed widths and one encoding, so equal sharings have equal bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

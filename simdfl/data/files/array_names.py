@@ -1,7 +1,5 @@
 """What the names of arrays in ``.npz`` and ``.npy`` files say: samples or labels, and of which site or split."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A small folder is packed into an archive in memory. It then travels like any sma
 folder, and from there to an auditor. A large one is read in place, and known by the digests of its files.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

@@ -1,7 +1,5 @@
 """The text of a record, in the forms that data sets for language models have."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any
 

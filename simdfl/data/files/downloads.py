@@ -4,8 +4,6 @@ What has arrived lies in a hidden file beside the target. That file is also the 
 and then find the target.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import sys

@@ -3,8 +3,6 @@
 Names decide, never content, so that the number of sites is known before any image is read.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence

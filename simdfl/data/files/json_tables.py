@@ -1,7 +1,5 @@
 """Small tables in JSON, as ``json.dump`` and pandas write them, turned into Python's containers."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

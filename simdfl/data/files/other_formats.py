@@ -1,7 +1,5 @@
 """Binary formats that are given in place of a table or a text, each with a way that works."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """From the bytes of a file to its content and its text: compression and encoding."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """The one reader of users' Parquet and Arrow files, and of what pandas and Hugging Face note in them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import suppress

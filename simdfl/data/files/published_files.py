@@ -6,8 +6,6 @@ damage, not malice; what a run trained on is bound by the Merkle root in its man
 A copy that was unpacked or packed again is recognised by the checksums of what it holds.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Records in JSON: an object on each line (JSON Lines), or one array of objects."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """How large a data file is when unpacked, from its size and metadata alone."""
 
-from __future__ import annotations
-
 import io
 import struct
 import zipfile

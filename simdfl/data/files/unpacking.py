@@ -1,7 +1,5 @@
 """Unpacking of data files: gzip, bzip2, xz, zip and tar."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 import zipfile

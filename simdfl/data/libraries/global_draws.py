@@ -4,8 +4,6 @@ Each site and split is read under seeds of its own, so that the parts are indepe
 samples.
 """
 
-from __future__ import annotations
-
 import pickle
 import random
 import sys

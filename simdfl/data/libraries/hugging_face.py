@@ -4,8 +4,6 @@ A ``Dataset`` stays the table that it stores if its first rows show that it yiel
 table much faster than it yields rows. Any other is iterated into a DataFrame.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ A scenario holds what they yield, so that its digest covers the samples and not 
 module finds them among sites and splits; ``torch_samples`` and ``hugging_face`` read them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Which samples the sampler of a PyTorch ``DataLoader`` can draw, and how often it draws each."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """What PyTorch's data sets and loaders yield, as arrays."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Samples that another library yields: copies in memory, their limit, and what is known of how they were read."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The data set ``arrays``: NumPy's ``.npz`` and ``.npy`` files. Pickles in them are never loaded."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from collections.abc import Iterator

@@ -8,8 +8,6 @@ References
 Weinberger et al., "Feature hashing for large scale multitask learning", ICML 2009.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,5 @@
 """Conversion of users' sequences and mappings into the tables, pairs and lists that the data readers take."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, ValuesView
 from typing import Any
 

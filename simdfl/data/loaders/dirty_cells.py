@@ -1,7 +1,5 @@
 """Words among numbers that would pass for categories: as a class of their own, or at the cost of their column."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

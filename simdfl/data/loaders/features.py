@@ -4,8 +4,6 @@ Numbers are scaled, missing ones replaced by the mean, texts one-hot encoded, an
 Means, scales and categories are those of the training rows alone. A notice names every column that is left out.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from collections import defaultdict

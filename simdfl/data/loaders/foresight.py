@@ -1,7 +1,5 @@
 """What a scenario asks of its data before a run: whether the samples will be sparse, and of which scale."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Literal

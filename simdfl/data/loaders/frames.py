@@ -1,7 +1,5 @@
 """Reading files and other libraries' tables as DataFrames, and resolving column names."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Images that a user gives as arrays: where their channels are, and whether their values are bytes."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from typing import Literal

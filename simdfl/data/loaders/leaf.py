@@ -7,8 +7,6 @@ References
 Caldas et al., "LEAF: a benchmark for federated settings", arXiv:1812.01097.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from dataclasses import replace

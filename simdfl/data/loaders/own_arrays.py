@@ -1,7 +1,5 @@
 """Data given as arrays: split into training and test samples, in one pair, or in a pair for each peer."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """From image files and PIL images to one array (n, height, width, channels) in [0, 1]."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import math

@@ -1,7 +1,5 @@
 """Detection of row-index columns, which leak the label if the table was ever sorted by it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 

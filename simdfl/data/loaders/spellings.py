@@ -1,7 +1,5 @@
 """Unifying the spelling of labels and categories across tables, as ``>50K`` and ``>50K.`` in UCI Adult."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """FedProx's Synthetic(alpha, beta): users who differ in their features, their labelling and their size."""
 
-from __future__ import annotations
-
 import math
 
 import numpy as np

@@ -1,7 +1,5 @@
 """From tables to a data set: labels, users, the split into training and test rows, and features."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import zip_longest

@@ -3,8 +3,6 @@
 pandas is imported only when a table is used, by :mod:`simdfl.data.loaders.frames`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """The columns of a table that hold sentences: how they are told from names and categories, and their inputs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

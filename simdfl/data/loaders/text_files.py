@@ -1,7 +1,5 @@
 """Reading text from users' files: plain text, or the text fields of records."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterable

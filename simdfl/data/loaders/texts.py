@@ -5,8 +5,6 @@ learns to predict every token of the window from those before it, the label bein
 `stride` tokens; the last part of the text is for testing, so that no test window overlaps a training one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -9,8 +9,6 @@ the table from what surrounds it.
 It may import ``files`` and the bottom layer of simdfl.
 """
 
-from __future__ import annotations
-
 from simdfl.data.tabular.layout import read_table
 from simdfl.data.tabular.matrix import read_matrix
 from simdfl.data.tabular.table import Table, from_columns, key_of

@@ -1,7 +1,5 @@
 """The cells of a table in Arrow's columns: split by pyarrow, and converted a column at a time."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Square matrices, with or without labels for their rows and columns."""
 
-from __future__ import annotations
-
 import csv
 import io
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Whether ``1,234`` is a fraction or more than a thousand is decided by the other cells of its table.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import unicodedata

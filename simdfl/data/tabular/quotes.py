@@ -1,7 +1,5 @@
 """Quotes in tables of free text, where one that begins a cell may be the writer's and not the format's."""
 
-from __future__ import annotations
-
 import re
 
 from simdfl.data.tabular.rows import COMMENTS

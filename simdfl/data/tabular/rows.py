@@ -1,7 +1,5 @@
 """From a text to rows of cells: separator and quotes."""
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Units in the names of columns and in their cells: ``rtt_ms``, ``Uplink (Mbit/s)``, ``12 ms``."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable

@@ -9,8 +9,6 @@ Only the data set is reproduced, and no notice or refusal: the run has been made
 It may import its parent's modules, and what these may.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -3,8 +3,6 @@
 The columns of tables were paired by position. Before ``AS_IN_SCRIPTS``, -100 was a label like any other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

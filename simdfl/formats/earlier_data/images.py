@@ -1,7 +1,5 @@
 """Images in tables and in folders, as they were read before ``AS_YIELDED``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Every part was read under torch's seed 0, and nothing else was seeded. Samples were not known to be tensors.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """From the settings of a run that was stored before ``RIGHT_RESULTS`` to its data set."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The separator of a table, as it was found before ``AS_MEANT``."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from itertools import islice

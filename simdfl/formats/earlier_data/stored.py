@@ -1,7 +1,5 @@
 """What every reader of a stored run's data is given, and which parts of the data that run tested on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any

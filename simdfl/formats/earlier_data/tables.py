@@ -1,7 +1,5 @@
 """Tables, in files, in folders of images or from a user's code, as they were read before ``AS_MEANT``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Corpora as they were read before ``NAMED_SPLITS``, and before the texts of records were extracted."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -8,8 +8,6 @@ same name in ``page/`` draws it.
 It may import its parent's modules, and what these may.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

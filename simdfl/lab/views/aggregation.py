@@ -5,8 +5,6 @@ true distance from it, so that the circle of radius τ separates exactly the upd
 direction of a point is a projection.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

@@ -3,8 +3,6 @@
 The run's blocks are executed again, one transaction after the other, on a copy of the contracts as deployed.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress

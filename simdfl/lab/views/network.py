@@ -1,7 +1,5 @@
 """The view of the network: every message of a step on a timeline, beside those of the twin."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from typing import Any
 

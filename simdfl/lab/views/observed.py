@@ -1,7 +1,5 @@
 """What all views tell of a run, whatever else they show."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.simulation import RunResult

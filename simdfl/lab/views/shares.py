@@ -5,8 +5,6 @@ dealing is then made again by the scheme of the run (LDEI), in a group of 11 or 
 threshold. Its numbers follow from the run's beacon output.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import count

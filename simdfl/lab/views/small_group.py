@@ -1,7 +1,5 @@
 """Groups with numbers of two digits, in which the project's PVSS can be followed by hand."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from simdfl.crypto.groups.base import Group, check_length

@@ -1,7 +1,5 @@
 """The Python source of contracts, and which of its lines a transaction runs."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

@@ -5,8 +5,6 @@ layers follow each other in the order in which data pass them. There is no runni
 dropout: a forward pass is a pure function of parameters and input, which recomputation needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Group and layer normalisation; mean and variance are float32 whatever the precision."""
 
-from __future__ import annotations
-
 import jax
 import jax.numpy as jnp
 from jax import Array

@@ -10,8 +10,6 @@ He, Zhang, Ren, Sun, "Deep residual learning for image recognition", CVPR 2016, 
 Wu and He, "Group normalization", ECCV 2018.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -12,8 +12,6 @@ Radford et al., "Language models are unsupervised multitask learners", 2019, sec
 weights). Vaswani et al., "Attention is all you need", NIPS 2017, section 3.2.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """JAX's backend in this process: choosing it, starting it, and the precision of its matrix products."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from contextlib import AbstractContextManager

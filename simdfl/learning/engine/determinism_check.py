@@ -9,8 +9,6 @@ which would make an honest gradient look invalid. So a recomputation must return
   file, ends the run before any peer sees it.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 import weakref

@@ -1,7 +1,5 @@
 """Sparse training samples on a device, where a compiled program makes each batch dense."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

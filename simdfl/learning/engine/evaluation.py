@@ -1,7 +1,5 @@
 """Evaluation of a model on given samples: inference mode, accuracy, loss and attack success."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -3,8 +3,6 @@
 Processors differ in their order of summation. Compression rounds most of these differences away, but not all.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import jax

@@ -4,8 +4,6 @@ The weights stay apart by layer and are updated in place, which spares two copie
 compiler may order sums in another way than step by step, so protocols that are audited do not use it.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The gradient engine's value types: requests, lazy handles, counters and evaluations."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any

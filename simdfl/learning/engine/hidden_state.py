@@ -4,8 +4,6 @@ All peers of a simulation share one such object, and a cache answers most recomp
 although no other machine could repeat the result. So calls are really repeated throughout the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ own parameters, samples and labels alone; another lane or width K may give other
 frozen arrays are arguments, not constants, which would be folded and copied at each compilation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial, update_wrapper, wraps

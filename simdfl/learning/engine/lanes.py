@@ -5,8 +5,6 @@ number of devices. The exception is a CPU split into virtual devices: it also ge
 the last bits.
 """
 
-from __future__ import annotations
-
 import platform
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext

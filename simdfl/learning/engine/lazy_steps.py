@@ -5,8 +5,6 @@ gradient and computed in batches of exactly K lanes when somebody reads it. Lane
 of a step depend on its own gradient, parameters and state alone.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from operator import itemgetter

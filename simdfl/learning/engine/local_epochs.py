@@ -9,8 +9,6 @@ Padding would change the result where the samples of a batch interact, as in Bat
 loss. There a batch keeps its size, and each size is compiled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial, reduce
 from typing import Any

@@ -1,7 +1,5 @@
 """How many samples fit into one call on an accelerator."""
 
-from __future__ import annotations
-
 import math
 
 import jax

@@ -1,7 +1,5 @@
 """Gradients of a model whose passes its own framework computes. The loss between the two passes stays JAX's."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -5,8 +5,6 @@ References
 Karimireddy, He, Jaggi, "Learning from history for Byzantine robust optimization", ICML 2021 (worker momentum).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Models that return probabilities, where losses and metrics take logits. Only their outputs' values tell."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import lru_cache

@@ -5,8 +5,6 @@ With a common model there are few vectors, and each is copied to a device when i
 sharded by rows over the devices (:class:`OwnStates`); a gradient is computed where its row lies.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Sequence

@@ -8,8 +8,6 @@ A call goes to a thread's device by its arguments. Under ``jax.default_device``,
 user's model again, and one that reads Python's state would become another program.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import deque

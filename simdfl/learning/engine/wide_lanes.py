@@ -4,8 +4,6 @@ One array (K, d) would take fresh memory for all lanes twice in each launch: for
 joining them. Here the layers' buffers are used again, and only the occupied lanes are joined, on the host.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial

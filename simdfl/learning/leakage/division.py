@@ -4,8 +4,6 @@ The gradient of a unit's weights is a sum of the batch's samples, with factors t
 bias. If one sample alone activates the unit, the quotient of the two is that sample.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

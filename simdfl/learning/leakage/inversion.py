@@ -8,8 +8,6 @@ Geiping, Bauermeister, Dröge, Moeller, "Inverting gradients: how easy is it to 
 learning?", NeurIPS 2020.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What the receiver of updates sees during a run, and which batches stand behind it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 

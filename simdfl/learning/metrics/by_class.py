@@ -1,7 +1,5 @@
 """Recall, precision, F1 and AUC by class, as scikit-learn defines them; importing it would take two seconds."""
 
-from __future__ import annotations
-
 import numpy as np
 
 

@@ -4,8 +4,6 @@ Both are mixtures of groups of test samples, which are users or classes. So one 
 accuracy of a model for every peer, and no training sample has to be set aside.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

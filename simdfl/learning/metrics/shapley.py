@@ -11,8 +11,6 @@ value based on sampling", Computers & Operations Research 36(5), 2009. Mitchell 
 for Shapley value estimation", JMLR 23, 2022, section 4.1 (antithetic pairs).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """What simdfl needs of a neural-network framework: a module as a pure function of its arrays."""
 
-from __future__ import annotations
-
 import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The operations of a traced function. They decide simulated durations, so no compiler is asked for them."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

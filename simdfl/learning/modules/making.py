@@ -1,7 +1,5 @@
 """From a user's Flax, Equinox or PyTorch module, its class, or a function that builds it, to a model."""
 
-from __future__ import annotations
-
 import inspect
 import math
 import re

@@ -1,7 +1,5 @@
 """A framework's module as a model. Its flat vector holds the trained arrays in the order of their pytree."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

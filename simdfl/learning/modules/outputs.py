@@ -4,8 +4,6 @@ A data set holds such a target flat. The output is arranged to match: real numbe
 as (batch, positions, classes).
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import Any

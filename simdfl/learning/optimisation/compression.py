@@ -7,8 +7,6 @@ References
 Karimireddy et al., "Error feedback fixes SignSGD and other gradient compression schemes", ICML 2019.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable

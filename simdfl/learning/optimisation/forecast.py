@@ -7,8 +7,6 @@ The forecast and that aggregate are part of the optimiser's state. So the digest
 checkpoints, rollbacks and audits need nothing else.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import jax

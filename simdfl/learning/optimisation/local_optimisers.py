@@ -6,8 +6,6 @@ them in every round. :func:`rescaled_adamw` compensates for that. Its sum, and t
 :func:`clipping`, have the device's order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache, lru_cache
 from typing import Any, NamedTuple

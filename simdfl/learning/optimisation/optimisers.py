@@ -4,8 +4,6 @@ Every peer applies the same update to the same aggregate, therefore the state of
 the state digest of a run and must serialise to the same bytes everywhere.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Learning rate as a function of the step: the shipped schedules by name, and a user's own."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, lru_cache

@@ -10,8 +10,6 @@ section 3 (a few classes for each peer).
 Karimireddy et al., "SCAFFOLD", ICML 2020, section 7 (similarity); ByzFL calls it ``gamma_similarity_niid``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 

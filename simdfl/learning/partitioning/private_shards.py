@@ -11,8 +11,6 @@ Hsu, Qi, Brown, "Measuring the effects of non-identical data distribution for fe
 arXiv:1909.06335, section 3 (Dirichlet partition).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -6,8 +6,6 @@ cotangents are added in the reverse order of the forward pass, and nonlinear pri
 loops, branches and functions with a custom derivative.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial

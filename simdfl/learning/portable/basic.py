@@ -8,8 +8,6 @@ Compilers fuse a product with the addition that takes it, and regroup constants.
 is an argument of the compiled program: ``a * b + zero`` is the rounded product whether it is fused or not.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any

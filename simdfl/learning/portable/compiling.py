@@ -1,7 +1,5 @@
 """Compiling functions in portable arithmetic."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable, Hashable, Sequence
 from functools import update_wrapper

@@ -5,8 +5,6 @@ that result is not flushed. Infinities and NaN give what IEEE 754 recommends, ex
 :func:`power` of a negative base.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from functools import partial

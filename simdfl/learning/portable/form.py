@@ -1,7 +1,5 @@
 """The forms in which a device computes portable arithmetic. All give the same bits, at different speeds."""
 
-from __future__ import annotations
-
 import os
 import re
 from enum import Enum

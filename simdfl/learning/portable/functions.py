@@ -4,8 +4,6 @@ Each is the library's own function in ordinary arithmetic. Only while a portable
 here takes its place, together with its derivative.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

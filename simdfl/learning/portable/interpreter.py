@@ -3,8 +3,6 @@
 bfloat16 is computed in float32 and rounded after each primitive. Anything without a rule is refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Reading jaxprs in the same way in every supported version of JAX."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Known answers, with which a device shows that it computes portable arithmetic as the format defines it."""
 
-from __future__ import annotations
-
 import zlib
 from functools import cache
 from typing import Any

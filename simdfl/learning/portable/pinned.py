@@ -5,8 +5,6 @@ differently. Stored runs have the bits of 0.10, so each such primitive is replac
 the formula of that version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import pi, sqrt
 from typing import Any

@@ -6,8 +6,6 @@ the forward pass already rounded, and frozen weights are rounded once. A result 
 every total stays within 2^53. An operand with an infinity or NaN makes the whole result NaN.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ A rule takes the basic operations, the primitive's operands with floats widened 
 name. Products and primitives that contain a program are the interpreter's own.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from functools import partial, reduce

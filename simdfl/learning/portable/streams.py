@@ -10,8 +10,6 @@ Marsaglia and Bray, "A convenient method for generating normal variables", SIAM 
 Marsaglia and Tsang, "A simple method for generating gamma variables", ACM TOMS 26(3), 2000.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import Any, NoReturn, cast

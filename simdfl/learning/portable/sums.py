@@ -5,8 +5,6 @@ of n terms is off by at most n 2^-21 of its largest term, plus the last rounding
 makes all sums NaN that share its unit.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial

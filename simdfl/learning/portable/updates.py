@@ -4,8 +4,6 @@ Where optax has the same, that one computes in ordinary arithmetic and lays out 
 computed in float64 and then rounded to float32.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import Any

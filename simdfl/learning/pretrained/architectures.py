@@ -8,8 +8,6 @@ Radford et al., "Language models are unsupervised multitask learners", 2019 (GPT
 and efficient foundation language models", arXiv:2302.13971, section 2.2.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The forward pass of GPT-2 and Llama with low-rank adapters, as transformers computes it in evaluation mode."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Text that a language model generates, to be read in a summary."""
 
-from __future__ import annotations
-
 import numpy as np
 from scipy.special import softmax
 

@@ -8,8 +8,6 @@ References
 Hu et al., "LoRA: low-rank adaptation of large language models", ICLR 2022, section 4.1.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The data set ``tokens``: a text in the tokens of a pretrained model."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from itertools import takewhile

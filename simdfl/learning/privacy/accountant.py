@@ -4,8 +4,6 @@ A *release* is one Gaussian mechanism on a Poisson sample. Every ε is an upper 
 pessimistically, on a grid that is chosen here.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from functools import lru_cache

@@ -4,8 +4,6 @@ Batches and noise come from their peer's secrets, never from the public seed alo
 its own, even where a protocol names one batch twice: equal noise would cancel in the difference of two updates.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from bisect import insort
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The Gaussian mechanism, and the trusted server that applies it to its clients' updates."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 

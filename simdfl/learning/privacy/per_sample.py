@@ -5,8 +5,6 @@ a dense layer is an outer product, which is never formed: its norm is that of it
 is one product of matrices ("ghost clipping"). Such layers are recognised in the traced program, in any model.
 """
 
-from __future__ import annotations
-
 import math
 from functools import partial
 from typing import Any

@@ -3,8 +3,6 @@
 The heap begins at row 1, and the ``item`` of row 0 is its size. So n items need n + 1 rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

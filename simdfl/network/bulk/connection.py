@@ -4,8 +4,6 @@ Messages of one traffic class queue; the classes share the connection equally, l
 more messages thus buys no larger share of a link, and a block does not wait for a whole gradient.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simdfl.network.bulk.rows import NONE, Common, Connection, Transfer

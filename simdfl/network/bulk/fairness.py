@@ -13,8 +13,6 @@ References
 D. Bertsekas, R. Gallager, "Data Networks", 2nd edition, 1992, section 6.5.2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from heapq import heapify, heappop, heappush
 from math import frexp

@@ -3,8 +3,6 @@
 The owner of a flow answers its end with :func:`send` or :func:`stop`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import compress, count
 from math import inf

@@ -1,7 +1,5 @@
 """What has limited one transfer that has arrived."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from simdfl.network.bulk.rows import State

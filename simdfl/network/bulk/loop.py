@@ -5,8 +5,6 @@ arrives one latency later. Lost packets take their share of every link. Control 
 transfer also waits for the time that they took on its links, as far as these had no capacity to spare.
 """
 
-from __future__ import annotations
-
 from math import ceil, inf
 
 from simdfl.network.bulk.agenda import earliest_ns, schedule, unschedule

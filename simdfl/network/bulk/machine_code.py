@@ -1,7 +1,5 @@
 """The entry points of ``loop``, compiled by numba at their first call. Importing this module imports numba."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from simdfl.network import links, tcp

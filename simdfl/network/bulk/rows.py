@@ -3,8 +3,6 @@
 Rates and capacities are bytes per nanosecond.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

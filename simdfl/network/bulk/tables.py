@@ -4,8 +4,6 @@
 array's memory. So one source serves both engines, and rare operations need no compiling even on packed tables.
 """
 
-from __future__ import annotations
-
 import ctypes
 from dataclasses import fields, is_dataclass
 from functools import cache
@@ -16,7 +14,7 @@ import numpy as np
 
 from simdfl.network.bulk.rows import State
 
-_C_TYPES = {"int": ctypes.c_int64, "float": ctypes.c_double, "bool": ctypes.c_bool}
+_C_TYPES: dict[object, Any] = {int: ctypes.c_int64, float: ctypes.c_double, bool: ctypes.c_bool}
 _RECORDS: dict[str, Any] = {
     name: record
     for name, hint in get_type_hints(State).items()
@@ -78,5 +76,5 @@ class Tables:
 @cache
 def _structure(name: str) -> Any:
     """Return the C structure of a table's rows."""
-    members = [(field.name, _C_TYPES[str(field.type)]) for field in fields(_RECORDS[name])]
+    members = [(field.name, _C_TYPES[field.type]) for field in fields(_RECORDS[name])]
     return type(name, (ctypes.Structure,), {"_fields_": members, "__slots__": ()})

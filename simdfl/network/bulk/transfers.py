@@ -5,8 +5,6 @@ that meets a change while it stalls is *recalled*: the bytes that could not have
 new conditions.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Numba's options and cache for the compiled engine, and fast calls from Python."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from hashlib import sha256

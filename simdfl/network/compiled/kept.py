@@ -1,7 +1,5 @@
 """Lazy delivery in the compiled engine: messages that no actor awaits are buffered until their inbox is read."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.network.compiled.code import entry_point, machine_code

@@ -1,7 +1,5 @@
 """Arrival on a downlink in the compiled engine; see :mod:`simdfl.network.event`."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.network.compiled.code import entry_point, machine_code

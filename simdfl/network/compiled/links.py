@@ -3,8 +3,6 @@
 The arithmetic is that of :mod:`simdfl.network.event`, statement by statement.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.network import links, streams, tcp, throughput

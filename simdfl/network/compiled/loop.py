@@ -7,8 +7,6 @@ identical results.
 The loop returns to Python when a message wakes or calls an actor, a relay filter must run, or an array is full.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.network.clock import NEVER_NS

@@ -17,8 +17,6 @@ Communications of the ACM 31(10), 1988. W. T. Tang, R. S. M. Goh, I. L.-J. Thng,
 ACM TOMACS 15(3), 2005.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.network.clock import NEVER_NS

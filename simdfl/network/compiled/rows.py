@@ -6,8 +6,6 @@ number that cannot be negative needs no check for indices from the end, and mixi
 make numba compute in floating point.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import numpy as np

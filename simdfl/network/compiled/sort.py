@@ -8,8 +8,6 @@ References
 D. E. Knuth, "The Art of Computer Programming", volume 3, section 5.2.5, sorting by distribution.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from simdfl.network.compiled.code import machine_code

@@ -1,7 +1,5 @@
 """Allocation, growth and reuse of the compiled engine's arrays."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain
 

@@ -5,8 +5,6 @@ pulls them when it is read. The loop returns to Python for a delivery that can e
 check, or may be an equivocation, and for relay filters and validators.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from operator import itemgetter

@@ -1,7 +1,5 @@
 """A peer's estimate of when the downloads that it has admitted are through."""
 
-from __future__ import annotations
-
 
 class Backlog:
     """Downloads add up on the downlink, but their connections run side by side.

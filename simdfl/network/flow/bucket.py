@@ -1,7 +1,5 @@
 """Token buckets, counted in seconds of a rate: the arithmetic that all rate limits share."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 

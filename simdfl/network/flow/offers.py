@@ -6,8 +6,6 @@ window allows, and rejects those that it no longer needs when their slot comes. 
 message, or ask for a later slot.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

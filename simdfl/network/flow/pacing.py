@@ -4,8 +4,6 @@ After sending a response, a queue pauses for that response's transmission time a
 The shares are recomputed whenever a queue begins or ends a pause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Replay protection in bounded memory: a sliding window over a sender's sequence numbers, as in IPsec."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 
 WINDOW = 1024

@@ -3,8 +3,6 @@
 The limiters read their divisor here, and default deadlines allow for what is left (:data:`BUSY`).
 """
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 

@@ -4,8 +4,6 @@ It needs an honest majority, and messages that arrive within the deadlines. A By
 some peers just before a deadline could still divide them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """ButterflyClip (BTARD's algorithm 2): an all-reduce in which peer j aggregates part j by CenteredClip."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import groupby

@@ -1,7 +1,5 @@
 """BTARD's commit-reveal coin toss (MPRNG), and the sampling of validators from its result."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from simdfl.crypto.hashing import digest, sha256

@@ -1,7 +1,5 @@
 """BTARD's disputes: ACCUSE (algorithm 3) and CheckAveraging, decided by recomputation and a majority vote."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What BTARD's phases share: a peer's record of a step, and the honest values that follow from it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import numpy as np

@@ -1,7 +1,5 @@
 """BTARD's checks: CheckComputations for gradients, and the reports with V1 to V3 for aggregates."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any

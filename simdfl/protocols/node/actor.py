@@ -3,8 +3,6 @@
 A misuse raises a ValueError, which the user is shown with the line of their own code.
 """
 
-from __future__ import annotations
-
 import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The models of peers that each hold only a part of the weights, as the stages of a pipeline do."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """What the parts of :class:`~simdfl.protocols.node.Node` share: the peer beneath, and checks of arguments."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Generator, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ is the textbook protocol (Cascudo and David, SCRAPE, ACNS 2017). ``verified`` de
 which is cheaper, but needs its own registry and disputes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace

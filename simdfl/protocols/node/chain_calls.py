@@ -1,7 +1,5 @@
 """The part of :class:`~simdfl.protocols.node.Node` that uses infrastructure: contracts, beacon and store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 

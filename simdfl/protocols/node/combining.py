@@ -1,7 +1,5 @@
 """A node's use of ``protocol.rule``: on its sources' vectors, on groups' means, or as a gossip rule."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 

@@ -5,8 +5,6 @@ outside of one. To craft it, an attack may ask for that update on poisoned data,
 before they exist. The user's function is then *replayed*: it runs again in no simulated time, on those batches.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

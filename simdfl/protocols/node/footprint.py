@@ -1,7 +1,5 @@
 """Measuring the arrays that a user's client keeps between its rounds, for the memory limit."""
 
-from __future__ import annotations
-
 from collections import deque
 from types import GeneratorType
 from typing import Any

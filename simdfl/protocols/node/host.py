@@ -1,7 +1,5 @@
 """What the parts under a node know of the peer or server that they belong to: its step, its model, its time."""
 
-from __future__ import annotations
-
 import inspect
 from abc import abstractmethod
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """What the peers and the server of a protocol written as a :class:`~simdfl.protocols.node.Node` share."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

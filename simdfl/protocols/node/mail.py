@@ -1,7 +1,5 @@
 """A node's messages: what attacks, faults and compression make of those it sends, and its waits for others'."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from itertools import count

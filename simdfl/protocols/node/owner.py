@@ -1,7 +1,5 @@
 """The owner of the contracts in a protocol without a server: it sets them up and administers them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.errors import UserError

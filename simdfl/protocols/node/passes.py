@@ -4,8 +4,6 @@ A function runs anew in every call and is not compiled here, since a compiled on
 has read from its node or its closure at the first call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any

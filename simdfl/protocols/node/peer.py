@@ -3,8 +3,6 @@
 Messages, time, secrets and transactions go through the peer's ports (:mod:`simdfl.peers.ports`).
 """
 
-from __future__ import annotations
-
 import inspect
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -5,8 +5,6 @@ from its lie. A node's code holds only one model. So ``descend`` along a false g
 and where the node hands that back as its own, to compute, mix or finish, the honest one takes its place.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The part of :class:`~simdfl.protocols.node.Node` that computes on samples: batches, passes and functions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

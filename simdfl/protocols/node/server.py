@@ -1,7 +1,5 @@
 """The roles in the pattern ``server``: the server's model and clock are the run's, and clients follow it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from functools import cached_property
 from typing import Any

@@ -3,8 +3,6 @@
 It is honest and always online. Contents travel as bulk messages over its link, which all peers share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import count

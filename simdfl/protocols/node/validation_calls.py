@@ -1,7 +1,5 @@
 """The part of :class:`~simdfl.protocols.node.Node` that judges other peers: scores, verdicts and penalties."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 import numpy as np

@@ -58,8 +58,6 @@ federated learning environment", Blockchain: Research and Applications 6(2), 202
 Gorbunov, Borzunov, Diskin, Ryabinin, "Secure distributed training at scale", ICML 2022.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from contracts_model import Phase

@@ -9,8 +9,6 @@ split-view attack: a Byzantine proposer delivers a block to half of the peers at
 anchors, and none gets a majority.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -12,8 +12,6 @@ gradient a perturbation that is a pure function of the class, the state and the 
 over batches, as rounding errors of different operation orders are, and its direction is random.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from typing import Protocol

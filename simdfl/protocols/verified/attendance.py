@@ -1,7 +1,5 @@
 """How a suspended peer gets back to work in a job that can pause (:mod:`contracts_model.absence.pause`)."""
 
-from __future__ import annotations
-
 from simdfl.kernel.actor import Life
 from simdfl.parameters import WAITING_SHARE
 from simdfl.protocols.verified.job import StepRecord

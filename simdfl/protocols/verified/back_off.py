@@ -1,7 +1,5 @@
 """Transactions that any one peer may send for all: the peers take slots, so that few duplicates are paid for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a behaviour, honest or Byzantine, may look at when it decides something in a verified step."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -8,8 +8,6 @@ The due checks go first, as the next commitment vouches for them::
 Suspended peers and newcomers compute ahead too. Otherwise they would miss every grace after their return.
 """
 
-from __future__ import annotations
-
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.overlap import OwnUpdates

@@ -7,8 +7,6 @@ batch are seeded by a beacon output that was unknown at commit time, so updates 
 are rounded to integers before they are compared or paid, so all honest peers agree exactly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

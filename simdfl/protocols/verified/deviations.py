@@ -4,8 +4,6 @@ With an honest :class:`~simdfl.peers.behaviour.Behaviour`, none of this has an e
 classes, as a scenario can change a peer's behaviour in any step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from math import inf

@@ -1,7 +1,5 @@
 """Computing time for hashing and aggregation: peers spend it, and default deadlines allow for it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from simdfl.aggregation.checked_sum import BUCKETS, REPORT_BYTES, ROWS

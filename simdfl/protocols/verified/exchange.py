@@ -4,8 +4,6 @@ A message is accepted only if it matches the commitment (*root*) that its contri
 sends it. So gradients cannot be spoofed, and any peer can relay them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial

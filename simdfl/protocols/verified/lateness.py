@@ -1,7 +1,5 @@
 """How a Byzantine peer finds the last moment at which a transaction still counts, and is not punished."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from contracts_model import Phase

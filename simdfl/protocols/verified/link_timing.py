@@ -1,7 +1,5 @@
 """A peer's own estimates of how long transfers take, and of what is queued on its downlink."""
 
-from __future__ import annotations
-
 from simdfl.network.flow.backlog import Backlog
 from simdfl.peers.peer import Peer, Seat
 

@@ -5,8 +5,6 @@ gradients are checked but not aggregated, so every identity costs real work befo
 resistance).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from math import inf

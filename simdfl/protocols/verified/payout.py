@@ -1,7 +1,5 @@
 """Contribution rewards: peers compute all Shapley values, agree on the amounts, and pay them atomically."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from contracts_model.rewards import payout_digest

@@ -10,8 +10,6 @@ that step open until the tally. If the job goes on, the step stays without gradi
              invalid gradient | check, tally, votes for T + 2 | repeats T - 1    |
 """
 
-from __future__ import annotations
-
 from simdfl.kernel.actor import Life
 from simdfl.protocols.verified.disputes.checker import Checker
 from simdfl.protocols.verified.peer import Member

@@ -5,8 +5,6 @@ for nobody. A peer that stays behind therefore stops following, lets its downloa
 delays the grace of the first step that awaits it, and downloads that step's checkpoint while the links rest.
 """
 
-from __future__ import annotations
-
 from math import ceil
 
 from contracts_model import Phase

@@ -9,8 +9,6 @@ frequent checkpoint requests get only a small share of the rate. Responses that 
 a limited rate, so it cannot accumulate many and pull them at once.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from functools import cached_property

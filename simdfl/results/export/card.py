@@ -1,7 +1,5 @@
 """The model card of an export. Of a run's own words it holds only checked names, and literals in code blocks."""
 
-from __future__ import annotations
-
 import json
 import math
 from typing import Any

@@ -1,7 +1,5 @@
 """What ``simdfl export`` does with its arguments."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

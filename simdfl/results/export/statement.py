@@ -7,8 +7,6 @@ References
 in-toto attestation framework, Statement v1. SLSA provenance v1.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl import __version__

@@ -1,7 +1,5 @@
 """The record that declares a column; :mod:`~simdfl.results.metrics.columns` collects them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass

@@ -1,7 +1,5 @@
 """What the bars, bands and ± of a mean over seeds show. The names are those of seaborn's ``errorbar``."""
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Callable, Sequence

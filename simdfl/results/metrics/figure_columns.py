@@ -1,7 +1,5 @@
 """The figures of a run, which are columns of a sweep's ``runs``, and the other columns of a sweep's tables."""
 
-from __future__ import annotations
-
 import math
 
 from simdfl.results.metrics.column_record import SHARE, SIGNED, Column

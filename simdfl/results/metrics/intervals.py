@@ -6,8 +6,6 @@ Student, *The probable error of a mean*, Biometrika 6 (1908); E. B. Wilson, *Pro
 succession, and statistical inference*, JASA 22 (1927), equation 4.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Readable labels of the scenario keys that a sweep varies."""
 
-from __future__ import annotations
-
 import re
 
 from simdfl.results.metrics.measures import Measure, measure_from_words

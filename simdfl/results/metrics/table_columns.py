@@ -1,7 +1,5 @@
 """The columns of a run's tables, such as ``steps`` and ``peers``."""
 
-from __future__ import annotations
-
 from simdfl.results.metrics.column_record import Column
 
 # ---- groups that several tables share, or that are shown together

@@ -1,7 +1,5 @@
 """Earnings in ERC-20 tokens, from the columns ``tokens_in`` and ``tokens_out`` of the table ``accounts``."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from decimal import Decimal

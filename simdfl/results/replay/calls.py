@@ -1,7 +1,5 @@
 """Blocks as a replay needs them: who called what, what it cost, and what the contracts said."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ A call belongs to the step that was open before it: the secret that completes r^
 call opens step t+1.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -4,8 +4,6 @@ A page reads them, from its own file or while the run goes on. Blocks are most o
 events stand in tables, which grow with the lines; hashes are cut, and numbers beyond 53 bits are texts.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A run that is told while it goes on, as lines of JSON: see :mod:`simdfl.results.replay.lines`."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 

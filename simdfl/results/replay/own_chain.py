@@ -1,7 +1,5 @@
 """The chain of a protocol with contracts of its own, told from the table ``events``."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence

@@ -5,8 +5,6 @@ the beacon's output is a draw. Validators and checkers keep their names: a valid
 and checkers compute every proposal again.
 """
 
-from __future__ import annotations
-
 from contracts_model.terms import Terms, Withheld
 from simdfl.results.replay.sentences import (
     comings_and_goings,

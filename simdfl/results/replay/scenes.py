@@ -1,7 +1,5 @@
 """Steps as scenes: the phases of the protocol in their order, each with its words and its place on the chain."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from contracts_model.terms import Terms

@@ -5,8 +5,6 @@ x^t the weights. Hashes are cut to their first digits. :mod:`simdfl.results.repl
 words.
 """
 
-from __future__ import annotations
-
 from contracts_model.terms import Terms, Withheld
 from simdfl.results.reasons import readable
 from simdfl.results.replay.story import Step

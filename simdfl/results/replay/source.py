@@ -1,7 +1,5 @@
 """The lines of a finished run: from its folder, or while it is still in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Numbers of steps follow the paper: step t opens with the beacon's r^(t-1) and en
 step 0 is the setup, which has the number -1.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 SETUP = -1

@@ -1,7 +1,5 @@
 """What the court decided, and who had to leave, in words."""
 
-from __future__ import annotations
-
 from contracts_model.court import HELD_BACK, Kind
 from simdfl.results.reasons import readable
 from simdfl.results.replay.story import Case, Removal, Step

@@ -1,7 +1,5 @@
 """Protocols without a chain as scenes: everybody computes, sends, and changes the model."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from simdfl.plugins.protocols import Traits, known_traits

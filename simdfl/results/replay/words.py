@@ -1,7 +1,5 @@
 """Names of peers, steps and hashes in a sentence; and for every phase, why it has its place in the order."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Writing the page: one file with everything in it, the same bytes for the same run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The pictures beside the four answers of a run's report. Each is low, so that two fit on a laptop's screen."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import replace

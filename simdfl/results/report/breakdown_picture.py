@@ -1,7 +1,5 @@
 """The figure of whom the final model serves: accuracy by peer, and recall by class."""
 
-from __future__ import annotations
-
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes

@@ -1,7 +1,5 @@
 """The figures of a sweep that varies conditions one at a time: a row per condition, a column per arm."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import groupby, pairwise
 from typing import Any

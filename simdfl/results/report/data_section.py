@@ -1,7 +1,5 @@
 """The report's section on the data, which ``templates/data.html.j2`` lays out: their table, and a few images."""
 
-from __future__ import annotations
-
 import base64
 import io
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Nothing is told by colour alone: stacked bars carry hatches, lines carry dashes and markers.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """One figure of a sweep over the condition that matters, with a dot for each seed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

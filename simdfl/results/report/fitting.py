@@ -1,7 +1,5 @@
 """Keeps every label of a figure on its page: long ones are wrapped, and the page grows until all have room."""
 
-from __future__ import annotations
-
 import textwrap
 import warnings
 from collections.abc import Sequence

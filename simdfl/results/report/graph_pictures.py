@@ -1,7 +1,5 @@
 """The figures that draw a run's graph: who is left on it, and what its links have carried."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 import networkx as nx

@@ -1,7 +1,5 @@
 """The figure of what a receiver reconstructs, between the originals and a control."""
 
-from __future__ import annotations
-
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes

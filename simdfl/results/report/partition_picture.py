@@ -1,7 +1,5 @@
 """The figure of a run's partition: how many training samples of each class each peer has."""
 
-from __future__ import annotations
-
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes

@@ -1,7 +1,5 @@
 """The figures of a run's report: what was learned, who was removed, what it cost, who talks to whom."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

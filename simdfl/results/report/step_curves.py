@@ -1,7 +1,5 @@
 """Curves over the steps of a run and its baselines, with the attack's start and the undone steps."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """One panel of a sweep, drawn into given axes: a figure over a key, over time, or as a heat map."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 

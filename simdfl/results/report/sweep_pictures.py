@@ -3,8 +3,6 @@
 Bands are Student's t intervals of the mean over seeds, 95 %.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The figure of whom the aggregator has kept: each update's weight, as peers by steps."""
 
-from __future__ import annotations
-
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes

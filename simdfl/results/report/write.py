@@ -1,7 +1,5 @@
 """Writing a report: the page with everything in it, and figures and numbers beside it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 pyarrow can make them too, but imports pandas first, which takes a tenth of the time of a short run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The few public training images that a run folder keeps for its report."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import numpy as np

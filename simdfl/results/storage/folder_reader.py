@@ -1,7 +1,5 @@
 """Read the tables of a run or a sweep from its folder, which may come from an untrusted party."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A networkx graph that was given in Python, as a file of the run folder, whose scenario then runs anywhere."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a run has leaked: the sentence of its summary, and its images in a run folder."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -10,8 +10,6 @@ References
 .. [1] Trace Event Format, complete (X), flow (s, f), counter (C) and metadata (M) events.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections import defaultdict

@@ -4,8 +4,6 @@ The folder may be a stranger's. Files are found by walking it without following 
 states, so nothing outside it is read, written or deleted.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A job's one-off and recurring costs, from the cumulative columns of its steps."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pandas as pd

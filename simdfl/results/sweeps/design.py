@@ -1,7 +1,5 @@
 """What a sweep varies: the *subjects* that it compares, such as protocols, and the conditions that they meet."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

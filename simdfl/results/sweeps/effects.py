@@ -4,8 +4,6 @@ Two values of an axis are compared in each setting of all other axes, and nothin
 mean is one of the sweep's table, and effects that cancel, or that need each other, are found like any other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import combinations

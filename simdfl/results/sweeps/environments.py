@@ -1,7 +1,5 @@
 """Compares the libraries and devices that have computed the runs of one sweep."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 

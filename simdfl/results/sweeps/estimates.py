@@ -3,8 +3,6 @@
 Only completed runs count, and an interval is cut to the values that its figure can have.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterable, Sequence

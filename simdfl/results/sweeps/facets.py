@@ -3,8 +3,6 @@
 The words are seaborn's: ``hue`` for lines, ``col`` and ``row`` for panels. Unlike there, no key is averaged over.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """What tells the points of a sweep apart, in few words: for axes, legends and tables on a screen."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterable, Iterator

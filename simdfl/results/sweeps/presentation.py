@@ -1,7 +1,5 @@
 """How a figure or a table presents a sweep: its error bars, and the display names of keys, columns and values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

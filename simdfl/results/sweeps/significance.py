@@ -10,8 +10,6 @@ Smyth, "Linear models and empirical Bayes methods for assessing differential exp
 experiments", Statistical Applications in Genetics and Molecular Biology 3 (2004).
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """What all runs of a sweep have in common: stored with its tables, and stated at the top of its report."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from textwrap import shorten

@@ -1,7 +1,5 @@
 """Which attacks and faults of a run have never acted, and the sentence with which its summary then opens."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.results.storage.tables import RunTables, short_name

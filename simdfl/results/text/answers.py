@@ -1,7 +1,5 @@
 """The four questions with which a run's report opens, each with its answer."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass
 

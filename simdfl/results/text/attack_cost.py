@@ -1,7 +1,5 @@
 """The cost of verification apart from the cost of an attack, where a baseline is the job without attackers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.results.metrics.overhead import Reached, Target, reached, why_times_mislead

@@ -1,7 +1,5 @@
 """The sentences that say what limited a run's transfers most, and which exchange would be faster."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.results.metrics.overhead import MOSTLY

@@ -1,7 +1,5 @@
 """The sentences on how many gradients were recomputed, and on whether the job is worth distributing."""
 
-from __future__ import annotations
-
 from simdfl.results.metrics.figure_columns import PROBABILISTIC
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.guarantee import guarantee_of

@@ -1,7 +1,5 @@
 """Whether a run's model is clean, that is, has no invalid gradient, and what that does not rule out."""
 
-from __future__ import annotations
-
 from simdfl.results.metrics.figure_columns import OUTSIDE
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import is_attack_absent

@@ -1,7 +1,5 @@
 """The tables of a run's data and of its recipe, for ``--show``, the summary and the report."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A sweep's effects in sentences. Each number in them is the mean over the seeds of one setting."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ What is shown is chosen for a screen of :data:`LINES` by :data:`COLUMNS`, so a n
 Whatever is cut is counted, and ``--details`` prints it.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

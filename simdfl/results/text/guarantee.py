@@ -1,7 +1,5 @@
 """A run's guarantee in words, with which its summaries and its report open."""
 
-from __future__ import annotations
-
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.results.metrics.figure_columns import CERTAIN, NO_GUARANTEE, OUTSIDE, PROBABILISTIC
 from simdfl.results.storage.tables import RunTables

@@ -1,7 +1,5 @@
 """What a run has found and what it has cost, in a few sentences: the top of its summary and of its report."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from simdfl.notices import INERT_KEY

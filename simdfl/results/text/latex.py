@@ -1,7 +1,5 @@
 """Tables as LaTeX with the rules of ``booktabs``; every cell is text, never a command."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import groupby

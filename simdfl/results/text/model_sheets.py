@@ -1,7 +1,5 @@
 """The quality of a run's model in the terms of its task: scores, losses, metrics and generated text."""
 
-from __future__ import annotations
-
 import math
 
 from simdfl.errors import on_one_line

@@ -1,7 +1,5 @@
 """A report's table of costs: each cost once, beside the twin's."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from simdfl.results.metrics.overhead import moves_bytes, step_costs, why_times_mislead

@@ -1,7 +1,5 @@
 """A sweep's table for a paper: equal decimals in a column, and keys across the top, as attacks usually are."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import replace

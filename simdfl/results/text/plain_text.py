@@ -1,7 +1,5 @@
 """Docstrings as a terminal shows them: without reStructuredText markup, and wrapped to its width."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The readable end of a run: its tables and sentences in a terminal, as plain text, and in a notebook cell."""
 
-from __future__ import annotations
-
 import io
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The questions that a sweep answers, in the sentences of its report, its summary and ``Study.findings``."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The short summary that ``simdfl sweep`` prints."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from rich.console import Console

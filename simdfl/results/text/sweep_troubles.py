@@ -1,7 +1,5 @@
 """Which runs of a sweep went wrong, or did not test what they were meant to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 

@@ -1,7 +1,5 @@
 """Summaries and reports call the twin by that one word, also where it is a baseline with a name of its own."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pyarrow as pa

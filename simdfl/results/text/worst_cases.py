@@ -1,7 +1,5 @@
 """The table of a sweep that crosses defences with attacks: each defence where it does worst."""
 
-from __future__ import annotations
-
 import pandas as pd
 
 from simdfl.results.metrics.key_labels import key_measure

@@ -1,7 +1,5 @@
 """A scenario as plain data in which every value knows where the user wrote it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -7,8 +7,6 @@ same way, and a change wins over the scenario's values that would override it. W
 its index may be left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 They are read when the object is put into a scenario, so that later changes override them.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable

@@ -5,8 +5,6 @@ Plain words are read by the core schema of YAML 1.2, plus ``_`` between digits: 
 and own tags are refused, depth is bounded: a scenario is data of the size that it seems to have.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Any

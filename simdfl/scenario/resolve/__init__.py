@@ -13,8 +13,6 @@ checks across sections see what it has found, such as the number of peers. It pa
 It may import its parent's modules, and what these may; of the packages beside it, only ``parsing``.
 """
 
-from __future__ import annotations
-
 from simdfl.notices import Notice
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.resolve.defaults import choose_arithmetic, choose_regression_rate, drop_idle_lengthening

@@ -1,7 +1,5 @@
 """Values that follow from other keys. They are written out, so that a run folder and a manifest state them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

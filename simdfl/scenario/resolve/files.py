@@ -5,8 +5,6 @@ command line or from Python is looked for in the working folder, then beside the
 lie in the data folder.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path as FilePath

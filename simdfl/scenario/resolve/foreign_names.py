@@ -4,8 +4,6 @@ The tree stays as it is, since a baseline or a sweep may change it further.
 What is validated, digested and stored holds only simdfl's names, and so keeps its meaning.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.plugins.foreign import FOREIGN, SEARCHED, in_our_terms

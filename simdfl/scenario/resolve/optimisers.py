@@ -1,7 +1,5 @@
 """The optimisers' roles, names and rates, where a scenario leaves them open."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ A run, its workers and its audit then need neither these objects nor torch. A cl
 it, and a schedule the number of steps, so they are read only now, after all changes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Samples that stand among the settings, as parameters of a user's own data set."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.plugins.references import Reference, references_in

@@ -1,7 +1,5 @@
 """One data file for each site: patterns become lists, and files of one name are told apart by their folders."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

@@ -4,8 +4,6 @@ On tens of thousands of inputs, the default MLP would send millions of weights i
 than logistic regression does.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from simdfl.plugins.references import Reference

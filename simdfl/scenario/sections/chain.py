@@ -1,7 +1,5 @@
 """The sections ``beacon``, ``contracts`` and ``chain``."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from pydantic import Field

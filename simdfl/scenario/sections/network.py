@@ -1,7 +1,5 @@
 """The sections ``topology`` and ``network``."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from pydantic import Field

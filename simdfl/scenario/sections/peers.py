@@ -1,7 +1,5 @@
 """The sections about peers: ``peers``, ``adversaries``, ``faults``, ``turns`` and ``membership``."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field, model_validator

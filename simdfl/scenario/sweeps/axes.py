@@ -1,7 +1,5 @@
 """The axes of a sweep: what its points choose from, each choice with its changes to the scenario."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

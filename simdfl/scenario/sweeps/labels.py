@@ -4,8 +4,6 @@ A Python object keeps its name ``module:Name`` if no other object of the axis ha
 factory and instances are told apart by the parameters in which they differ, and failing that by a number.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 from collections import Counter

@@ -5,8 +5,6 @@ chance. With it, the seed takes the place of the beacon's outputs. That would be
 the beacon itself, so a beacon that is attacked, or compared with another, keeps its real outputs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

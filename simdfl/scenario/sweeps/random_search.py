@@ -1,7 +1,5 @@
 """Random search in a sweep: the distributions under its key ``random``, and values drawn from them."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from pydantic import Field, model_validator

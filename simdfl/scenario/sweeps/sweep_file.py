@@ -5,8 +5,6 @@ under ``grid``, the rows of every block under ``zip`` and the draws under ``rand
 seed, with its twins.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from functools import cache

@@ -5,8 +5,6 @@ words are separated by spaces, ``$`` stands for the user's value, ``SIZE`` for t
 peers, and ``TRAINER`` for the optimiser with which a peer trains.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import takewhile
 from typing import Any

@@ -1,7 +1,5 @@
 """The validation of a tree, and a sentence for each mistake: where, what was got, what is allowed, the cure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any

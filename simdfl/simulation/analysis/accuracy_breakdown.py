@@ -1,7 +1,5 @@
 """The final accuracy broken down by peer and by class."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The table ``aggregation``, and the shares of honest and of Byzantine updates that the aggregator dropped."""
 
-from __future__ import annotations
-
 from statistics import fmean
 
 from simdfl.simulation.recording.result import Row

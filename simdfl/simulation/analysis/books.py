@@ -1,7 +1,5 @@
 """The tables of a run's chains: transactions, events, and every peer's money."""
 
-from __future__ import annotations
-
 import json
 from bisect import bisect_left
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """How many of a verified job's gradients honest peers have recomputed, and how many checks would be free."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import floor
 from statistics import median

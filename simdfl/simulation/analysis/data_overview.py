@@ -1,7 +1,5 @@
 """What a run shows of its data: the figures of a small table, and a few images."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ A row waits until every honest peer that can still finish its step has. If the n
 goes out without the values that such a peer could change, so that a callback can stop the run in time.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """How a verified job's exchange has served it: its fallbacks, and the time that the other exchange would save."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from statistics import fmean
 

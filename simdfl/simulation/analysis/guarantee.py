@@ -1,7 +1,5 @@
 """What a finished run guarantees of its model: the one place that decides it."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 from contracts_model import Terms

@@ -1,7 +1,5 @@
 """Link usage: bytes per link, the bottlenecks of transfers, and notices on the TCP model's validated range."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from math import fsum, inf

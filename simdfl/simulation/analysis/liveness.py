@@ -1,7 +1,5 @@
 """What absent peers have cost a verified job: skipped updates, pauses, fines, or its end."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from contracts_model import Phase, Terms

@@ -1,7 +1,5 @@
 """Task-specific figures for a run's summary: initial loss, generated text and the loss's own metrics."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

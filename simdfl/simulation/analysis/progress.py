@@ -1,7 +1,5 @@
 """How fast a job learns: the time for each applied update, and the honest gradients that its updates lack."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """What rollbacks have undone in a finished run, and how many invalid gradients remain in its model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simdfl.notices import Notice

@@ -1,7 +1,5 @@
 """The settings with which a run has really been made: stated, default and derived ones, by their keys."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import Any

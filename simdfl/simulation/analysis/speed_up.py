@@ -1,7 +1,5 @@
 """Whether a job is worth distributing: its steps against the same gradients on one device."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 from simdfl.peers.tally import USED

@@ -1,7 +1,5 @@
 """From a finished world to the tables of its result; :mod:`simdfl.results.metrics.columns` lists them."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from sys import intern
 from typing import Any

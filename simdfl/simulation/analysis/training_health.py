@@ -1,7 +1,5 @@
 """The check after each run: notices about training that has ended without an error, and gone wrong."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The counts of used, late and skipped updates of a finished run, and the notices that follow from them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Set
 

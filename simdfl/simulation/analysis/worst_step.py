@@ -6,8 +6,6 @@ peers fetch their gradients from each other.
 ``docs/protocol/pace.md`` explains the terms.
 """
 
-from __future__ import annotations
-
 from math import log2, prod
 
 from contracts_model import Terms

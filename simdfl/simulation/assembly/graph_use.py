@@ -1,7 +1,5 @@
 """What a protocol uses of a graph: its links, their directions and values, its weights and its order in time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import networkx as nx

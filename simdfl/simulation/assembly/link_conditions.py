@@ -1,7 +1,5 @@
 """From a scenario's network section to link conditions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """From a scenario's topology to the overlay of its run, with a notice for what the protocol cannot use of it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

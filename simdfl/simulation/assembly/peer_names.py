@@ -4,8 +4,6 @@ Each of a user's files may list the sites in another order. The graph's nodes na
 the users of the data do, and else the table of devices. The other files are then matched by these names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import networkx as nx

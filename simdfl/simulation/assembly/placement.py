@@ -1,7 +1,5 @@
 """Placement of peers: their sites in the latency table, their devices and their scheduled outages."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

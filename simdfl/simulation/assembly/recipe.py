@@ -1,7 +1,5 @@
 """A run's recipe as it was understood: who steps which optimiser at which rates, and what looks unmeant."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

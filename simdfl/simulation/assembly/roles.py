@@ -1,7 +1,5 @@
 """The peers' roles (Byzantine, faulty, joining late, leaving), their behaviours, and the attack's goal."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -3,8 +3,6 @@
 A run is assembled with the links of its faults narrowed, so that derived deadlines allow for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from simdfl.peers.behaviour import link_factor_in

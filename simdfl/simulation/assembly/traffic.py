@@ -1,7 +1,5 @@
 """A forecast of a run's control messages, by which ``network.fidelity: auto`` chooses an engine."""
 
-from __future__ import annotations
-
 import networkx as nx
 
 from simdfl.network.tcp import SHORT_BYTES

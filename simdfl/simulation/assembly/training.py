@@ -1,7 +1,5 @@
 """A run's data, model, optimisers and compression, from the section ``learning``."""
 
-from __future__ import annotations
-
 import math
 from functools import partial
 

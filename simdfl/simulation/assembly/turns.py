@@ -3,8 +3,6 @@
 Until the step of a change, the run is identical to one without it, block for block.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

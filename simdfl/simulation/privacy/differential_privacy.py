@@ -1,7 +1,5 @@
 """Differential privacy in a run: what is refused, how much noise is added, and the ε that peers have spent."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections import Counter

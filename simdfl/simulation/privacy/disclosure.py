@@ -1,7 +1,5 @@
 """Which share of their private samples the peers have disclosed to validators and voters."""
 
-from __future__ import annotations
-
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 

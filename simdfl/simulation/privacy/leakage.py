@@ -1,7 +1,5 @@
 """Sets up the receiver of ``learning.privacy.leakage``, and attacks what it has seen once the run is over."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import numpy as np

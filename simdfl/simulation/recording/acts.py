@@ -4,8 +4,6 @@ A peer *acts* when a decision of its behaviour differs from an honest peer's. So
 protocol and for a user's own attack, whatever has kept one from acting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
 from copy import deepcopy
 from dataclasses import dataclass, field, replace

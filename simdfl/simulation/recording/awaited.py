@@ -5,8 +5,6 @@ it. Each instant counts once, for the awaited message on its way that arrives la
 any number of fast ones.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The observer for runs with one model per peer: their accuracy and their consensus distance."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

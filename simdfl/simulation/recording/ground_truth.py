@@ -4,8 +4,6 @@ A gradient is compared with the one that its contributor owed, when the first ho
 So the count depends neither on a dispute nor on what a behaviour says of itself.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The models that a server's clients keep for themselves, each tested on its client's own distribution."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import cached_property
 from zlib import crc32

@@ -1,7 +1,5 @@
 """The result of a run: tables as lists of rows, artefacts for auditors, and a summary."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -3,8 +3,6 @@
 These two figures reveal crude attacks. A stealthy one looks honest here, and only recomputation detects it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from math import isfinite

@@ -1,7 +1,5 @@
 """An append-only list that spills to disk, for audit data that exceed the memory."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import tempfile

@@ -5,8 +5,6 @@ and without it. Copies are thinned evenly when they become too many: at the boun
 from then on only every second, fourth, eighth ... is taken.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The interface between the simulator and a protocol."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from typing import ClassVar
 

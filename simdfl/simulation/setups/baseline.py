@@ -1,7 +1,5 @@
 """The setups of the unverified protocols that share one model: all-reduce and the parameter server."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial

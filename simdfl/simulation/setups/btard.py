@@ -1,7 +1,5 @@
 """The setup of BTARD, and what cannot work with it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The setups of the gossip protocols: mixing matrix, a rule for each peer, and what cannot work."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The setup of a protocol that a user has written as a :class:`~simdfl.protocols.node.Node`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

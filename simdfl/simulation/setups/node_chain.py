@@ -1,7 +1,5 @@
 """The chain of a protocol that is written as a node: its terms, its accounts, and the notices about it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from math import ceil

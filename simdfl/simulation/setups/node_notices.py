@@ -1,7 +1,5 @@
 """The notices that follow from what a node's code did in a run, and from what it never did."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

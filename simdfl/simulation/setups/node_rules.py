@@ -1,7 +1,5 @@
 """``protocol.rule`` for a protocol written as a node, made when the node first asks for it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 

@@ -1,7 +1,5 @@
 """From ``protocol.name`` and ``protocol.params`` to a setup."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from copy import deepcopy
 from pkgutil import resolve_name

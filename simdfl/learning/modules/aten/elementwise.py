@@ -1,7 +1,5 @@
 """Rules that treat each entry alone. At kinks and ties, their gradients are torch's rather than JAX's."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """A forward pass as a list of operators, and its evaluation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

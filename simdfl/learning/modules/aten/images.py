@@ -1,7 +1,5 @@
 """Rules for convolutions, pooling, and the norms over channels. They compute with the channels last."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """What the rules share: images held channels-last, the source of random numbers, and the refusal of a case."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Rules for recurrent layers, each a loop for every layer and direction: core ATen writes out every time step."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Rules that combine entries: matrix products, sums, extremes, softmax and layer normalisation."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import partial

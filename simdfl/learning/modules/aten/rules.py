@@ -1,7 +1,5 @@
 """The table of all operators that have a rule. The tests compare every entry with torch."""
 
-from __future__ import annotations
-
 from simdfl.learning.modules.aten import elementwise, images, recurrent, reductions, shapes
 from simdfl.learning.modules.aten.operands import Rules, dropout
 

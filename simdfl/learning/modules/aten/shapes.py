@@ -1,7 +1,5 @@
 """Rules that create, rearrange or look up entries, and round nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any

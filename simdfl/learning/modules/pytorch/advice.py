@@ -1,7 +1,5 @@
 """What a module's passes show that its author has probably not meant."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

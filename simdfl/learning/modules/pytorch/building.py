@@ -6,8 +6,6 @@ distributions stay torch's. Each stream's key is drawn from torch's own generato
 constructor keeps its effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any

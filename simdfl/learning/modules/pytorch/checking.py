@@ -1,7 +1,5 @@
 """Compares a module's graph with torch itself, and refuses what an export would drop without a word."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Whether torch or JAX computes a module: that depends on the module and the settings, never on a timing."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

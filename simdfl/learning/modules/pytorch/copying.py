@@ -1,7 +1,5 @@
 """Copies of a module that compute what it does; ``deepcopy`` alone fails on some, and changes others."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The operations of a forward pass in torch. They decide simulated durations, so they are those of its export."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

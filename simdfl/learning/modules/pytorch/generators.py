@@ -1,7 +1,5 @@
 """Notices random numbers from Python and NumPy, which no seed of a run controls and an export makes constants."""
 
-from __future__ import annotations
-
 import pickle
 import random  # noqa: TID251
 import sys

@@ -1,7 +1,5 @@
 """Keeps a pass apart from torch's global state, so that its bits depend on no other thread and on no core."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A module whose passes torch computes, and the trials that show whether another peer could repeat them."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Where in the user's code something happens, for the sentence that refuses it."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import traceback

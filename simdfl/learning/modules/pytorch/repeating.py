@@ -1,7 +1,5 @@
 """Refuses a module whose pass no other peer could recompute: one with a state, or with foreign random numbers."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """BatchNorm's running statistics as a function of the weights and of one batch."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The variables outside a module in which its code could keep a state: globals, closures and classes."""
 
-from __future__ import annotations
-
 import dis
 from collections.abc import Iterator
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """What the adversary can compute of a beacon output before it is published: the basis of bias attacks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from contracts_model import Withheld

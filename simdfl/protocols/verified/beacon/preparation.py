@@ -5,8 +5,6 @@ received and verified, and submits a fraud proof for an invalid one. Where the c
 itself, peers verify none.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from math import ceil, inf
 

@@ -9,8 +9,6 @@ Only dealings that an honest peer has verified are accepted. One without a valid
 shares of other dealers, and decrypting it would leak their secrets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -5,8 +5,6 @@ Otherwise the gradients must agree within a tolerance, and nobody is slashed for
 of acquittal and conviction.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from operator import contains
 from typing import Any

@@ -3,8 +3,6 @@
 The active set of the disputed step votes. :mod:`contracts_model.court` enforces the rules.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any
 

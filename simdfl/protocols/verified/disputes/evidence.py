@@ -9,8 +9,6 @@ The other half is reserved for gradients and for its work as a validator. This s
 Byzantine peer with many disputes answers every request with bulk junk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,8 +5,6 @@ keeps a *replica* of each of its contributors' states, and then needs one recomp
 An update is valid if it equals this replay, whatever its contributor has committed to before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -12,8 +12,6 @@ error in them causes a large step.
 With S segments, an attack confined to one is detected with 1/S of the probability of full recomputation.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 

@@ -10,8 +10,6 @@ without deferring takes over. That one's checks are due two steps later in turn:
 A gradient of a convicted peer gets at least b checkers, as fewer may all have been its accomplices.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence, Set
 from typing import NamedTuple

@@ -4,8 +4,6 @@ More than b owners have endorsed each, so an honest one holds both. The chain na
 aggregate, so any peer can serve them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import cycle

@@ -1,7 +1,5 @@
 """Where attacks change the phase SUM: the decisions on partitions, sums and reports that ``btard`` asks too."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 import numpy as np

@@ -12,8 +12,6 @@ REPORT contributor, owners      the digest of plan and seed, and the report
 As in all-reduce, a partition holds decoded values, and counts on the wire as its share of the compressed update.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from functools import partial
 from typing import NamedTuple

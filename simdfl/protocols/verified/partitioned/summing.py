@@ -15,8 +15,6 @@ These shortcuts would be unsafe:
 :mod:`simdfl.aggregation.checked_sum` has the arithmetic, and ``docs/protocol/exchange.md`` the reasons.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

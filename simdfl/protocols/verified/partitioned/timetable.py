@@ -4,8 +4,6 @@ It waits for all but b senders as long as the phase lasts. For the others, the t
 one timetable for all four stages. A grace for each stage would compound, as every stage waits for the one before.
 """
 
-from __future__ import annotations
-
 from contracts_model.ledger import OBJECTION
 from simdfl.kernel.actor import Life
 from simdfl.parameters import LINK_ALLOWANCE, STAGE_S

@@ -3,8 +3,6 @@
 Tolerance, probability of detection, and the deposit that follows from it.
 """
 
-from __future__ import annotations
-
 from contracts_model.incentives import breakeven_gain
 from simdfl.parameters import ACCUSATION_MARGIN
 from simdfl.protocols.verified.arithmetic import (

@@ -1,7 +1,5 @@
 """Where a verified job's contracts run: on a blockchain, or in the peers' own channel with anchors on one."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What the checkers of a finished run have covered, step by step: less than declared where honest ones failed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """The times that a grace needs beside its percentage, for a job that declares none."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from math import ceil

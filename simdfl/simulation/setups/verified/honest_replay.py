@@ -4,8 +4,6 @@ The simulator needs that for the moments of each peer's own round, for attackers
 for counting and publishing the invalid ones. Checkers and voters do not use it: they replay in simulated time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from simdfl.chain.history import ChainHistory

@@ -1,7 +1,5 @@
 """The job manifest, and the contracts deployed from it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from contracts_model import Job

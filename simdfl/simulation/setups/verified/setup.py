@@ -1,7 +1,5 @@
 """The verified protocol in a run: manifest, contracts, chains and peers."""
 
-from __future__ import annotations
-
 from contracts_model import Withheld
 from simdfl.chain.account import Owner
 from simdfl.chain.trusted_dealer import TrustedDealer

@@ -16,7 +16,9 @@ SPECIAL = re.compile(r"\\|<(?=[A-Za-z/])|\*(?=\S)|(?<=\S)\*|(?<!\w)_|\](?=\()")
 """Characters of plain text that Markdown would take for markup."""
 LAYERING = re.compile(r"^It may import .*", flags=re.M | re.S)
 """The last paragraph of a package's docstring, which is for contributors."""
-SAID_ONCE = ("With the first broken promise.", "As in :meth:`plot`.")
+SAID_ONCE = re.compile(
+    r"With the first broken promise\.|As in :meth:`plot`\.|For a mistake in .*|Where to draw; .*", flags=re.S
+)
 """Texts of entries that the openings of `simdfl.testing` and of the section on results say for all."""
 
 
@@ -53,7 +55,7 @@ def _entry(head: str, text: str) -> str:
     name, _, kind = head.partition(" : ")
     item = f"* `{name}`"
     if kind:
-        item += f" ({inline(kind)})"
+        item += f" ({inline(kind.removesuffix(', optional'))})"  # the default in the signature says so
     return f"{item}: {inline(text)}\n" if text else f"{item}\n"
 
 
@@ -101,8 +103,8 @@ def described(*paths: str) -> Iterator[str]:
 
 
 def _is_new(names: str, text: str) -> bool:
-    """Return whether an entry of a docstring's list says more than the opening of its section."""
-    return text not in SAID_ONCE
+    """Return whether an entry of a docstring's list says more than the signature and its section's opening."""
+    return bool(text) and not SAID_ONCE.fullmatch(text)
 
 
 @cache

@@ -18,7 +18,6 @@ from typing import Any
 
 import yaml
 
-import simdfl.parameters
 import topologies
 from adversaries import ADVERSARIES, FAULTS
 from contracts_model.absence.pause import Pause
@@ -46,7 +45,6 @@ from simdfl.learning.optimisation.optimisers import OPTIMISERS
 from simdfl.learning.optimisation.schedules import SCHEDULES
 from simdfl.learning.partitioning.partitioners import PARTITIONS
 from simdfl.names import documentation, keys, offered
-from simdfl.network.flow import shares
 from simdfl.network.strategies import STRATEGIES
 from simdfl.notice_codes import FACTS, WARNINGS
 from simdfl.plugins.protocols import SHIPPED, Traits
@@ -56,7 +54,6 @@ from simdfl.results.text.plain_text import sections
 from simdfl.scenario.keys import schema_at
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sections import RuleConfig
-from simdfl.simulation.effects import affects
 
 REFERENCE = Path(__file__).with_name("reference")
 PART = re.compile(r"<!-- generated: ([\w ]+) -->(?:(?!<!-- generated).)*?<!-- end -->", flags=re.S)
@@ -65,11 +62,19 @@ SAID_OF_ALL = re.compile(
         r" (Detected|Caught) by a validator's recomputation\."
         r"| Input weights must be equal or zero\."
         r"| Ties go to the lowest index\."
+        r"|; for an even number of updates the mean of the two middle values"
         r"| The median of an even number is the mean of the two middle values\."
         r"| \((mean )?of the two middle ones for an even number\)"
     ).replace(" ", r"\s+")
 )
 """What the pages on attacks and aggregators say once, for all."""
+FROM_BTARD = re.compile(r"References\n-+\nGorbunov et al\., ICML 2022, section 3\b.*", flags=re.S)
+"""The source of the attacks on BTARD, which their page names once."""
+SOURCE = "*Source:* "
+TITLE = re.compile(r' "[^"]+",')
+"""A paper's title in a citation. ``simdfl list`` prints it, and the pages cite by authors, venue and year."""
+RETURN = re.compile(r"\AReturn (.)")
+"""How a function's docstring begins. An entry says what a data set or a graph is, and not who returns it."""
 COUNTED_PARAMETERS = re.compile(r"(Examples\n-+\n)?>>> .*\.n_parameters\n\d+")
 """A doctest that counts a model's parameters, as the table in ``simulator/learning.md`` does."""
 EXPLAINED_ABOVE = re.compile(
@@ -77,35 +82,63 @@ EXPLAINED_ABOVE = re.compile(
     r"|f: (Number of Byzantine (peers|neighbours) to tolerate|(Updates|Values) left out)\."
     r"|file, test_file: .*"
     r"|test_fraction: .* 0\.2 unless given\."
-    r"|TopologyError: .*"
-    r"|UserError: If a (size|number) is impossible\.",
+    r"|block_time_s: Seconds between .*"
+    r"|\w+Error: .*",
     flags=re.S,
 )
-"""Entries of a docstring's lists, as ``names: text``, that add nothing to their page's or section's opening."""
+"""Entries of a docstring's lists, as ``names: text``, that add nothing to their page's or section's opening.
+
+A refusal explains itself when it happens.
+"""
 POINTER = re.compile(r"^(\S.*\n +)See :class:`(?!~adversaries\.crowd)[~\w.]*?(\w+)`\.$", flags=re.M)
 """An entry of a docstring's parameters that leaves their description to a base class."""
 SET_BY_THE_RUN = ("rng", "n", "folder", "classes")
 """Arguments of registered functions that are no `params`."""
 LONGEST_REPEATED = 30
 """A column's meaning of more characters is told in its first table only."""
-AS_THE_OUTER_OPTIMISER = tuple(f"learning.local_steps.optimiser.{part}." for part in ("schedule", "decay_groups"))
-"""Keys that the opening of their page explains by those of ``learning.optimiser``."""
+EXPLAINED_KEYS = re.compile(
+    r"learning\.local_steps\.optimiser\.(schedule|decay_groups)\..*|network\.server\.host\..*|.*\.params"
+)
+"""Keys that the opening of their page explains."""
 DERIVED = ", whole seconds; null: as long as this job needs."
 """The end of every deadline's meaning."""
+NOTATION = {
+    r"^Takes (a )?|\.$| that is not empty": "",
+    r"whole number": "integer",
+    r"\bor a ": "or ",
+    r"of at least (\S+) and at most": r"from \1 to",
+    r"of at least (\S+) and below": r"from \1 to below",
+    r"of at least": "≥",
+    r"(?<=') or (?='\w+' or )": ", ",
+    r"'([a-z]\w*)'": r"`\1`",
+    r"(, |^)(\S+) unless given": r"\1default \2",
+    r", default": "; default",
+}
+"""How the sentence on a key's values is written in the list of all keys, as patterns and their replacements."""
+SHORTEST_SUMMARY = 14
+"""A scenario's description is quoted up to the first end of a sentence that follows this number of words."""
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
 CONTRACTS = {"registry": Registry, "beacon": Beacon, "ledger": StepLedger, "court": Court, "treasury": Treasury}
-CONTRACT_PARAMETERS = {
-    "simdfl.scenario.contract_terms": ("WINDOW_STEPS", "USUAL_S"),
-    "contracts_model.terms": ("LATE_FACTOR",),
-    "contracts_model.absence.patience": ("FORGETTING",),
-    "contracts_model.registry": ("SECRET_SHARE",),
-    "contracts_model.beacon": ("MOST_CHANCES",),
-    "contracts_model.court": ("HEARINGS",),
-    "contracts_model.draw": ("CANARY_SEED_DELAY",),
-    "contracts_model.anchor": ("SLOWEST_CLOCK",),
-    "simdfl.chain.profiles": ("NATURAL_DEPTH",),
+CONSTANTS = {
+    "Links and deadlines": {
+        "simdfl.parameters": "SPARE_BLOCKS CALL_BLOCKS DEAR_BLOCKS LINK_ALLOWANCE LAG_MARGIN MOST_ASKED "
+        "BACKLOG_SHARE QUEUE_SHARE",
+        "simdfl.network.flow.shares": "CALLS_SHARE BUSY",
+        "simdfl.scenario.contract_terms": "USUAL_S",
+    },
+    "Block space": {"simdfl.parameters": "JOB_SHARE PROOFS_SHARE STEP_GAS"},
+    "Contracts and chain": {
+        "simdfl.scenario.contract_terms": "WINDOW_STEPS",
+        "contracts_model.terms": "LATE_FACTOR",
+        "contracts_model.absence.patience": "FORGETTING",
+        "contracts_model.registry": "SECRET_SHARE",
+        "contracts_model.beacon": "MOST_CHANCES",
+        "contracts_model.court": "HEARINGS",
+        "contracts_model.anchor": "SLOWEST_CLOCK",
+        "simdfl.chain.profiles": "NATURAL_DEPTH",
+    },
 }
-"""The constants of contracts and chain, by the module that enforces them."""
+"""The constants that the manual relies on, by subject and by the module that defines them."""
 FEATURES: tuple[dict[str, Callable[[Traits], bool]], ...] = (
     {
         "aggregator": lambda traits: traits.uses("protocol.rule"),
@@ -118,7 +151,6 @@ FEATURES: tuple[dict[str, Callable[[Traits], bool]], ...] = (
     {
         "synchronous": lambda traits: traits.is_synchronous,
         "own models": lambda traits: traits.has_own_models,
-        "all faults": lambda traits: all(affects(fault, traits) for fault in FAULTS),
         "membership": lambda traits: traits.uses("membership"),
         "validators": lambda traits: traits.can_remove,
         "stakes": lambda traits: traits.uses("contracts.deposit_wei"),
@@ -150,7 +182,7 @@ def outdated(folder: Path = REFERENCE) -> dict[Path, str]:
     return {page: renewed for page, text in pages.items() if (renewed := fill(text)) != text}
 
 
-def entries(registry: Mapping[str, Any]) -> Iterator[str]:
+def entries(registry: Mapping[str, Any], *, cites_titles: bool = True) -> Iterator[str]:
     """Yield every name of a registry with its parameters and its docstring; an alias only points to its name."""
     explained_by: dict[str, str] = {}
     for name, thing in registry.items():
@@ -162,11 +194,34 @@ def entries(registry: Mapping[str, Any]) -> Iterator[str]:
         parameters = offered(thing)
         if parameters:
             yield f"`params: {{{', '.join(parameters)}}}`\n"
-        listed = {parameter.partition(":")[0] for parameter in parameters}
+        listed = dict(parameter.split(": ", 1) for parameter in parameters)
         explained_by[getattr(thing, "__name__", name)] = name
-        docstring = COUNTED_PARAMETERS.sub("", SAID_OF_ALL.sub("", documentation(thing)))
-        docstring = POINTER.sub(partial(_follow, name, thing, explained_by), docstring)
-        yield from markdown(docstring, partial(_adds_to, listed))
+        docstring = POINTER.sub(partial(_follow, name, thing, explained_by), _without_repeats(thing, registry))
+        for block in _compact(markdown(docstring, partial(_adds_to, set(listed))), listed):
+            yield TITLE.sub("", block) if block.startswith(SOURCE) and not cites_titles else block
+
+
+def _without_repeats(thing: Any, registry: Mapping[str, Any]) -> str:
+    """Return a docstring without what its page says for all, and with registered names for those of Python."""
+    docstring = RETURN.sub(lambda match: match[1].upper(), documentation(thing))
+    for repeated in (SAID_OF_ALL, COUNTED_PARAMETERS, FROM_BTARD):
+        docstring = repeated.sub("", docstring)
+    registered = {getattr(other, "__name__", name): name for name, other in registry.items()}
+    return re.sub(r":func:`(\w+)`", lambda match: f"``{registered.get(match[1], match[1])}``", docstring)
+
+
+def _compact(blocks: Iterator[str], defaults: Mapping[str, str]) -> Iterator[str]:
+    """Yield an entry's blocks without headings, and without the types that the parameters' defaults show."""
+
+    def typed(item: re.Match[str]) -> str:
+        are_shown = all(defaults.get(name, "…") not in ("…", "null") for name in item[2].split(", "))
+        return item[1] if are_shown else item[0].replace(" or None)", ")")
+
+    for block in blocks:
+        if block == "**References**\n":
+            yield SOURCE + next(blocks)
+        elif block != "**Parameters**\n":
+            yield re.sub(r"^(\* `([\w, ]+)`) \([\w ,]+\)(?=:)", typed, block, flags=re.M)
 
 
 def _follow(name: str, thing: type, explained_by: dict[str, str], pointer: re.Match[str]) -> str:
@@ -196,7 +251,7 @@ def rules(registry: Mapping[str, Any]) -> Iterator[str]:
         if broken:
             yield f"| `{name}` | {broken.replace('liars', 'robustness')} |"
     yield ""
-    yield from entries(registry)
+    yield from entries(registry, cites_titles=False)
 
 
 def profiles(registry: Mapping[str, Any]) -> Iterator[str]:
@@ -252,7 +307,7 @@ def scenario_keys() -> Iterator[str]:
     first_with: dict[str, str] = {}
     for section in json_schema()["properties"]:
         yield f"## {section}\n\n{schema_at((section,))['description']}\n"
-        told = [key for key in keys(section) if not key[0].startswith(AS_THE_OUTER_OPTIMISER)]
+        told = [key for key in keys(section) if not EXPLAINED_KEYS.fullmatch(key[0])]
         items = [_key(*key) for key in told if not key[1].endswith(DERIVED)]
         first = first_with.setdefault("".join(items).replace(f"`{section}.", "`"), section)
         yield from items if first == section else [f"* `{section}.0`: It has the keys of `{first}.0`.\n"]
@@ -271,22 +326,23 @@ def _deadlines(told: list[tuple[str, str, str]]) -> Iterator[str]:
 
 def _key(key: str, meaning: str, takes: str) -> str:
     """Return the list item of a key, without what its meaning or the page's opening says of its values."""
-    if key.endswith(".params"):
-        return f"* `{key}`: {meaning.replace(', by name', '')}\n"
     choices = re.findall(r"'(\w+)'", takes) if re.match(r"Takes '\w+'", takes) else []
     are_named = choices and all(re.search(rf"\({choice}[,)]|\b{choice}:", meaning) for choice in choices)
     if are_named or (key.endswith(".name") and not choices):
         takes = re.sub(r"^Takes [^,]*(, |\.$)", "", takes)
     meaning = meaning.replace(": a registered name, or your own as module:Name.", ", by name.")
-    takes = re.sub(r"of at least (\S+) and at most", r"from \1 to", takes)
-    return " ".join(filter(None, (f"* `{key}`:", meaning, takes and f"*{takes}*"))) + "\n"
+    meaning = re.sub(r"[,;] no unit", "", meaning)
+    for pattern, replacement in NOTATION.items():
+        takes = re.sub(pattern, replacement, takes)
+    return " ".join(filter(None, (f"* `{key}`:", meaning, takes and f"*({takes})*"))) + "\n"
 
 
 def shipped(folder: Path) -> Iterator[str]:
-    """Yield the scenarios or sweeps of a folder with what they say of themselves."""
+    """Yield the scenarios or sweeps of a folder with the opening of what they say of themselves."""
     for file in sorted(folder.glob("*.yaml")):
         content = yaml.safe_load(file.read_text(encoding="utf-8"))
-        yield f"### `{file.stem}`\n\n{content.get('description', '')}\n"
+        opening = re.match(rf"(\S+\s+){{{SHORTEST_SUMMARY}}}.*?(?<! al)\.(?=\s)|.*", content["description"], re.S)
+        yield f"### `{file.stem}`\n\n{opening[0].strip()}\n"
 
 
 def contracts() -> Iterator[str]:
@@ -314,24 +370,19 @@ def _events(name: str, contract: type) -> dict[str, list[str]]:
 
 
 def parameters() -> Iterator[str]:
-    """Yield a table for each section of the peers' parameters, and one for those of the contracts."""
-    head = "| name | value | meaning |\n| --- | --- | --- |"
-    for module in (simdfl.parameters, shares):
-        for section in inspect.getsource(module).split("\n# ---- ")[1:]:
-            title, _, code = section.partition("\n")
-            yield from (f"## {title}\n", head, *_constants(module, code).values(), "")
-    yield from ("## Contracts and chain\n", head)
-    for path, wanted in CONTRACT_PARAMETERS.items():
-        module = import_module(path)
-        rows = _constants(module, inspect.getsource(module))
-        yield from (rows[name] for name in wanted)
-    yield ""
+    """Yield a table of constants for each subject."""
+    for subject, modules in CONSTANTS.items():
+        yield f"## {subject}\n\n| name | value | meaning |\n| --- | --- | --- |"
+        for path, wanted in modules.items():
+            rows = _constants(import_module(path))
+            yield from (rows[name] for name in wanted.split())
+        yield ""
 
 
-def _constants(module: ModuleType, code: str) -> dict[str, str]:
-    """Return a table's row for each documented constant in a part of a module's source, by name."""
+def _constants(module: ModuleType) -> dict[str, str]:
+    """Return a table's row for each documented constant of a module, by name."""
     rows = {}
-    for statements in pairwise(ast.parse(code).body):
+    for statements in pairwise(ast.parse(inspect.getsource(module)).body):
         match statements:
             case ast.Assign(targets=[ast.Name(id=name)]), ast.Expr(value=ast.Constant(value=str(text))):
                 rows[name] = f"| `{name}` | {_short(getattr(module, name))} | {' '.join(text.split())} |"
@@ -384,12 +435,12 @@ def notice_codes() -> Iterator[str]:
 
 
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
-    "attacks": partial(entries, ADVERSARIES),
+    "attacks": partial(entries, ADVERSARIES, cites_titles=False),
     "protocol features": protocol_features,
     "faults": partial(entries, FAULTS),
     "rules": partial(rules, RULES),
     "pre aggregators": partial(rules, PRE_AGGREGATORS),
-    "gossip rules": partial(entries, GOSSIP_RULES),
+    "gossip rules": partial(entries, GOSSIP_RULES, cites_titles=False),
     "data sets": partial(entries, DATASETS),
     "partitions": partial(entries, PARTITIONS),
     "augmentations": partial(entries, AUGMENTATIONS),

@@ -11,10 +11,8 @@ import pytest
 import yaml
 from markdown_it import MarkdownIt
 
-import simdfl.parameters
 from adversaries import ADVERSARIES
 from simdfl.cli import main
-from simdfl.network.flow import shares
 from simdfl.scenario import load, show
 from simdfl.scenario.schema import json_schema
 from simdfl.simulation import build
@@ -80,12 +78,9 @@ def test_a_docstring_keeps_its_formulas_and_code_in_markdown(generated: ModuleTy
     assert "<li><code>n</code> (int): Size.</li>" in html
 
 
-def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated: ModuleType) -> None:
+def test_every_constant_that_the_manual_cites_has_a_row_with_its_value_and_meaning(generated: ModuleType) -> None:
     found = re.findall(r"^\| `(\w+)` \| (.+) \| (.+) \|$", "\n".join(generated.parameters()), flags=re.M)
     rows = {name: (value, meaning) for name, value, meaning in found}
-    defined = [name for module in (simdfl.parameters, shares) for name in vars(module) if name.isupper()]
-    defined += [name for names in generated.CONTRACT_PARAMETERS.values() for name in names]
-    assert [name for name, _, _ in found] == defined
     explaining = ("protocol/protocol.md", "protocol/transport.md", "simulator/chain.md")
     explaining += ("reference/absence.md", "reference/flow-control.md")
     pages = "".join((DOCS / page).read_text("utf-8") for page in explaining)
@@ -93,9 +88,9 @@ def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated
     assert "SPARE_BLOCKS" in cited
     assert cited <= set(rows)
     assert [rows[name][0] for name in ("WINDOW_STEPS", "LATE_FACTOR")] == ["8", "3"]
-    assert [rows[name][0] for name in ("STEP_GAS", "BID_BLOCKS", "QUEUE_SHARE")] == ["150,000", "6", "0.125"]
+    assert [rows[name][0] for name in ("STEP_GAS", "QUEUE_SHARE")] == ["150,000", "0.125"]
     assert rows["BUSY"][0] == "step: 1.5, epoch: 2.25"
-    assert "timestamps" in rows["TICK_S"][1]
+    assert "synchrony bound" in rows["SPARE_BLOCKS"][1]
 
 
 def test_a_name_is_told_with_its_parameters_as_a_scenario_has_them(generated: ModuleType) -> None:
@@ -127,7 +122,7 @@ def test_every_key_of_a_scenario_is_explained(generated: ModuleType) -> None:
 def test_what_the_reference_calls_a_default_is_one(generated: ModuleType) -> None:
     text = "\n".join(generated.scenario_keys())
     quick = yaml.safe_load(show(load(ROOT / "scenarios" / "quick.yaml").scenario))
-    defaults = re.findall(r"^\* `(chain\.\w+|contracts\.\w+)`: .*(?:, |\*)(.*) unless given", text, flags=re.M)
+    defaults = re.findall(r"^\* `(chain\.\w+|contracts\.\w+)`: .*default (\S+)\)\*$", text, flags=re.M)
     assert defaults
     for key, default in defaults:
         section, name = key.split(".")

@@ -1,4 +1,4 @@
-"""Train with each default recipe on several data sets and models, and print the manual's table of accuracies.
+"""Train with each default recipe on several data sets and models, and print a table of accuracies.
 
     python -m benchmarks.default_rates [SEEDS]
 

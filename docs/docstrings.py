@@ -17,7 +17,9 @@ SPECIAL = re.compile(r"\\|<(?=[A-Za-z/])|\*(?=\S)|(?<=\S)\*|(?<!\w)_|\](?=\()")
 LAYERING = re.compile(r"^It may import .*", flags=re.M | re.S)
 """The last paragraph of a package's docstring, which is for contributors."""
 SAID_ONCE = re.compile(
-    r"With the first broken promise\.|As in :meth:`plot`\.|For a mistake in .*|Where to draw; .*", flags=re.S
+    r"With the first broken promise\.|As in :meth:`plot`\.|For a mistake in .*|Where to draw; .*"
+    r"|If it does not, or returns no text\.|If the rate is too far from p\.",
+    flags=re.S,
 )
 """Texts of entries that the openings of `simdfl.testing` and of the section on results say for all."""
 

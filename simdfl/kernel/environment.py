@@ -8,6 +8,7 @@ whenever that is due before the next event, and moves the clock itself. So SimPy
 """
 
 from collections.abc import Callable
+from functools import partial
 from heapq import heappush
 from math import inf
 from typing import Any
@@ -19,6 +20,9 @@ DEADLINE = 2
 """Priority of deadlines: after everything else that happens at the same instant."""
 ENGINE = 1.5
 """Priority of an engine: what happens at an instant may make it act, and what it delivers is in time."""
+Place = tuple[float, int, int]
+"""Time, priority and serial number of an event, by which the queue is ordered."""
+_UNSET: Place = (inf, DEADLINE, 0)
 
 
 def _raise_at_once(ended: Event) -> None:
@@ -89,7 +93,7 @@ class Environment(simpy.Environment):
             If `time_s` lies in the past.
         """
         event = self._bare_event(time_s, priority)
-        event.callbacks.append(lambda _event: _discard(callback()))
+        event.callbacks.append(lambda _event: callback())
         return event
 
     def until_time(self, time_s: float) -> Event:
@@ -99,10 +103,13 @@ class Environment(simpy.Environment):
     def _bare_event(self, time_s: float, priority: int) -> Event:
         if time_s < self.now:
             raise ValueError(f"cannot schedule at {time_s}, it is {self.now}")
+        return self._place((time_s, priority, next(self._eid)))
+
+    def _place(self, place: Place) -> Event:
         event = Event(self)
         event._ok = True
         event._value = None
-        heappush(self._queue, (time_s, priority, next(self._eid), event))  # type: ignore[misc]
+        heappush(self._queue, (*place, event))  # type: ignore[misc]
         return event
 
     def sleep(self, duration_s: float) -> Any:
@@ -110,5 +117,37 @@ class Environment(simpy.Environment):
         return self.timeout(duration_s)
 
 
-def _discard(result: object) -> None:
-    """Drop a callback's result: SimPy callbacks return nothing."""
+class Timer:
+    """Runs a callback at a time that may move, in the order that :meth:`Environment.at` would give it.
+
+    Postponing it adds no event to the queue: the one that is there passes it on.
+
+    >>> env = Environment()
+    >>> timer = Timer(env, lambda: print(env.now))
+    >>> for time_s in (3, 1, 2):
+    ...     timer.set(time_s)
+    >>> env.run()
+    2
+    """
+
+    def __init__(self, env: Environment, callback: Callable[[], object]) -> None:
+        self._env, self._callback = env, callback
+        self._due = self._queued = _UNSET
+        """The places in the queue where it belongs, and where its event is."""
+
+    def set(self, time_s: float) -> None:
+        """Run the callback once, at `time_s` in place of any time that was set before."""
+        self._due = time_s, NORMAL, next(self._env._eid)
+        if self._due < self._queued:
+            self._queue()
+
+    def _queue(self) -> None:
+        self._queued = self._due
+        self._env._place(self._due).callbacks.append(partial(self._ring, self._due))
+
+    def _ring(self, place: Place, event: Event) -> None:
+        if place == self._due:
+            self._due = self._queued = _UNSET
+            self._callback()
+        elif place == self._queued:
+            self._queue()

@@ -332,7 +332,7 @@ class Inbox:
                 if table is self._waits:
                     self._watch(slot)
         for counts in (self.asked, self.taken):
-            for key in [key for key in counts if is_past(key[1], key[2])]:
+            for key in [key for key in counts if key[2] < before_step and is_past(key[1], key[2])]:
                 del counts[key]
         for handler in self.on_forget:
             handler(is_past)

@@ -7,16 +7,13 @@ The cost is that of the training software. It falls on updates and models of any
 between peers, such as evidence. The traffic of chain and beacon, control messages and relaying are free.
 """
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
-from functools import partial
 from math import inf
-from typing import NamedTuple
 
-from simpy.events import Event
-
-from simdfl.kernel import Environment
+from simdfl.kernel.environment import Environment, Timer
+from simdfl.network.clock import first_ns
 from simdfl.network.message import Message, Traffic
 from simdfl.network.tcp import SHORT_BYTES
 
@@ -63,14 +60,11 @@ HOSTS = {
 
 def is_handled(message: Message) -> bool:
     """Return whether a message costs its host time."""
-    is_bulk = message.size_bytes > SHORT_BYTES
-    return message.traffic == Traffic.GRADIENT or (message.traffic == Traffic.CONTROL and is_bulk)
+    traffic = message.traffic
+    return traffic == Traffic.GRADIENT or (traffic == Traffic.CONTROL and message.size_bytes > SHORT_BYTES)
 
 
-class _Outgoing(NamedTuple):
-    message: Message
-    targets: Collection[int]
-    release: Callable[[], object]
+Send = Callable[[], object]
 
 
 @dataclass(slots=True, eq=False)
@@ -79,10 +73,10 @@ class _Exchange:
 
     sent_s: float
     work_s: float = 0.0
-    outgoing: list[_Outgoing] = field(default_factory=list)
+    outgoing: list[tuple[Message, Collection[int], Send]] = field(default_factory=list)
 
     def messages_to(self, target: int) -> list[Message]:
-        return [one.message for one in self.outgoing if target in one.targets]
+        return [message for message, targets, _ in self.outgoing if target in targets]
 
 
 class Host:
@@ -91,25 +85,38 @@ class Host:
     The messages of a topic that are sent at one instant form an exchange, and leave together. Exchanges of one
     topic queue, and topics share the host equally. So a checkpoint that an attacker has requested slows a
     gradient down, but cannot hold it back.
+
+    Parameters
+    ----------
+    release : callable
+        ``release(message, send, handled_ns)`` is called when the copies of a message are ready to leave.
     """
 
-    def __init__(self, env: Environment, profile: HostProfile) -> None:
+    def __init__(
+        self, env: Environment, profile: HostProfile, release: Callable[[Message, Send, int], None]
+    ) -> None:
+        self._on_ready = release
         self._env = env
         self._profile = profile
-        self._queues: dict[str, deque[_Exchange]] = {}
+        self._queues: dict[str, deque[_Exchange]] = defaultdict(deque)
         self._starting: deque[tuple[float, _Exchange]] = deque()
         """The exchanges that wait out the fixed time, and until when."""
         self._counted_s = 0.0
-        self._timer: Event | None = None
+        self._timer = Timer(env, self._finish)
+        self._next_topic = ""
+        """The topic whose exchange is through when the timer rings."""
 
-    def handle(self, message: Message, targets: Collection[int], release: Callable[[], object]) -> None:
-        """Call ``release()`` when the copies of a message for all `targets` are ready to leave."""
-        self._catch_up()
-        queue = self._queues.setdefault(message.topic, deque())
-        if not queue or queue[-1].sent_s != self._env.now:
-            queue.append(_Exchange(self._env.now))
-        queue[-1].outgoing.append(_Outgoing(message, targets, release))
-        queue[-1].work_s += 8.0 * message.size_bytes * len(targets) / self._profile.rate_bps
+    def handle(self, message: Message, targets: Collection[int], send: Send) -> None:
+        """Queue the copies of a message for all `targets`."""
+        now_s = self._env.now
+        if now_s != self._counted_s:
+            self._catch_up()
+        queue = self._queues[message.topic]
+        if not queue or queue[-1].sent_s != now_s:
+            queue.append(_Exchange(now_s))
+        exchange = queue[-1]
+        exchange.outgoing.append((message, targets, send))
+        exchange.work_s += 8.0 * message.size_bytes * len(targets) / self._profile.rate_bps
         self._plan()
 
     def pending(self, target: int) -> Iterator[tuple[Message, float]]:
@@ -132,15 +139,12 @@ class Host:
 
     def _plan(self) -> None:
         """Set the timer for the exchange that is through next."""
-        if self._timer is not None:
-            self._timer.callbacks.clear()
-            self._timer = None
         if self._queues:
-            work_s, topic = min((queue[0].work_s, topic) for topic, queue in self._queues.items())
-            self._timer = self._env.at(self._env.now + work_s * len(self._queues), partial(self._finish, topic))
+            work_s, self._next_topic = min([(queue[0].work_s, topic) for topic, queue in self._queues.items()])
+            self._timer.set(self._counted_s + work_s * len(self._queues))
 
-    def _finish(self, topic: str) -> None:
-        self._timer = None
+    def _finish(self) -> None:
+        topic = self._next_topic
         self._catch_up()
         ready_s = self._env.now + self._profile.exchange_s
         self._starting.append((ready_s, self._queues[topic].popleft()))
@@ -150,5 +154,7 @@ class Host:
         self._plan()
 
     def _release(self) -> None:
-        for one in self._starting.popleft()[1].outgoing:
-            one.release()
+        _, exchange = self._starting.popleft()
+        handled_ns = first_ns(self._env.now) - first_ns(exchange.sent_s)
+        for message, _, send in exchange.outgoing:
+            self._on_ready(message, send, handled_ns)

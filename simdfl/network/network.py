@@ -15,9 +15,9 @@ from simdfl.network.conditions import Conditions
 from simdfl.network.event import EventTransport
 from simdfl.network.flow.offers import Offers, Waits
 from simdfl.network.gossip import Gossip
-from simdfl.network.hosts import IDEAL, Host, is_handled
+from simdfl.network.hosts import IDEAL, Host, Send, is_handled
 from simdfl.network.links import Links
-from simdfl.network.message import Message, Traffic
+from simdfl.network.message import HEADER_BYTES, Message, Traffic
 from simdfl.network.pace import Pace, find_pace
 from simdfl.network.routing import Router
 from simdfl.network.tcp import SHORT_BYTES
@@ -84,7 +84,11 @@ class Network:
             gossip.attach(env, self.transport, neighbours[: self.n_peers], rng, validate_s)
         self._env = env
         profiles = [conditions.host_profile] * self.n_peers + [conditions.server_profile]
-        self._hosts = {index: Host(env, profile) for index, profile in enumerate(profiles) if profile != IDEAL}
+        self._hosts = {
+            index: Host(env, profile, partial(self._release, index))
+            for index, profile in enumerate(profiles)
+            if profile != IDEAL
+        }
         self._validate_s = validate_s
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
         self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
@@ -239,20 +243,16 @@ class Network:
         others = [*range(origin), *range(origin + 1, self.n_peers)]
         self._through_host(message, origin, others, partial(self._spread, message, origin, first_hops))
 
-    def _through_host(
-        self, message: Message, source: int, targets: Collection[int], send: Callable[[], object]
-    ) -> None:
+    def _through_host(self, message: Message, source: int, targets: Collection[int], send: Send) -> None:
         """Call ``send()`` when the source's host has handled a copy for each target, and is online."""
-        if source not in self._hosts or not is_handled(message):
-            self._when_online(source, send)
-            return
-        asked_ns = first_ns(self._env.now)
-
-        def release() -> None:
-            self.transport.handled_ns[message] = first_ns(self._env.now) - asked_ns
+        if source in self._hosts and is_handled(message):
+            self._hosts[source].handle(message, targets, send)
+        else:
             self._when_online(source, send)
 
-        self._hosts[source].handle(message, targets, release)
+    def _release(self, source: int, message: Message, send: Send, handled_ns: int) -> None:
+        self.transport.handled_ns[message] = handled_ns
+        self._when_online(source, send)
 
     def _when_online(self, peer: int, action: Callable[[], object]) -> None:
         if self.is_down(peer):
@@ -277,13 +277,12 @@ class Network:
     def _dispatch(self, message: Message, source: int, targets: Sequence[int]) -> None:
         """Carry copies once the source's host has handled them."""
         is_shared = self._router is not None and self._router.is_shared(message)
+        carry = self._carry_shared if is_shared else self.carry
+        self._through_host(message, source, targets, partial(carry, message, source, targets))
 
-        def send() -> None:
-            if is_shared:  # the router may have forgotten that meanwhile
-                self.share(message)
-            self.carry(message, source, targets)
-
-        self._through_host(message, source, targets, send)
+    def _carry_shared(self, message: Message, source: int, targets: Sequence[int]) -> None:
+        self.share(message)  # the router may have forgotten that while the host handled it
+        self.carry(message, source, targets)
 
     def carry(self, message: Message, source: int, targets: Sequence[int]) -> None:
         """Put copies on their way, past admission control and host; a server or chain is reached directly."""
@@ -306,7 +305,8 @@ class Network:
         the header, or an oversized signature.
         """
         is_from_somebody = 0 <= message.sender <= self.host and 0 <= message.step < 1 << 64
-        has_size = 0 <= message.payload_bytes < LARGEST_BYTES and len(message.signature) <= SIGNATURE_BYTES
+        signature_bytes = message.size_bytes - HEADER_BYTES - message.payload_bytes
+        has_size = 0 <= message.payload_bytes < LARGEST_BYTES and signature_bytes <= SIGNATURE_BYTES
         if not (is_from_somebody and has_size and 0 <= target <= self.host):
             return False
         source = message.sender if source is None else source

@@ -21,7 +21,7 @@ from simdfl.kernel import Environment
 from simdfl.network.clock import to_seconds
 from simdfl.network.detours import GAIN, Detours
 from simdfl.network.gossip import ID_BYTES
-from simdfl.network.message import Message, Traffic
+from simdfl.network.message import HEADER_BYTES, Message, Traffic
 from simdfl.network.paths import NOBODY, Paths
 from simdfl.network.tcp import MINIMUM_TIMEOUT_NS, SHORT_BYTES
 from simdfl.network.transport import LASTS_S, Hop, Transport
@@ -177,7 +177,7 @@ class Delivery(ABC):
 
     def reserve(self, holder: int, peer: int) -> Message:
         """Note that a peer gets what it lacks from this holder; return the frame that carries it."""
-        size_bytes = self._lacks_bytes.get(peer, self.message.payload_bytes + len(self.message.signature))
+        size_bytes = self._lacks_bytes.get(peer, self.message.size_bytes - HEADER_BYTES)
         frame = self.frame(partial(self._arrive, peer), size_bytes, self.message.traffic)
         self.downloads[peer] = holder, frame
         return frame

@@ -53,8 +53,9 @@ class LinkTiming(Peer):
         return self._gradient_backlog.through_at_s(self.env.now)
 
     def _note_taken(self, topic: str, size_bytes: int) -> None:
+        if topic not in (*UPDATES, "STATE"):
+            return
         times_s = self.env.now, self.receiving_s(size_bytes), self.connection_s(size_bytes)
-        if topic in (*UPDATES, "STATE"):
-            self._backlog.add(*times_s)
+        self._backlog.add(*times_s)
         if topic in UPDATES:
             self._gradient_backlog.add(*times_s)

@@ -20,7 +20,7 @@ import numpy as np
 
 from contracts_model.formats import proves_last_part
 from simdfl.aggregation.checked_sum import REPORT_BYTES, SKETCH_BYTES
-from simdfl.crypto.hashing import digest, sha256
+from simdfl.crypto.hashing import sha256
 from simdfl.network import Message, Traffic
 from simdfl.protocols.parts import part_size
 from simdfl.protocols.training import Training
@@ -62,9 +62,12 @@ def join_totals(totals: Sequence[Pieces], size: int) -> np.ndarray:
     return np.frombuffer(b"".join(total for total, _ in totals), "<i4", size)
 
 
-class Form(NamedTuple):
-    """The real length of each piece of a message, and its size on the wire."""
+class Stage(NamedTuple):
+    """The messages of one topic in one step: who sends them, and their real and simulated sizes."""
 
+    step: int
+    owners: frozenset[int]
+    senders: Collection[int]
     lengths: list[int]
     payload_bytes: int
 
@@ -81,19 +84,19 @@ class SumMessages:
     def __init__(self, peer: Member, whole: Exchange) -> None:
         self._peer = peer
         self._whole = whole
-        self._forms: dict[tuple[str, int], Form] = {}
-        """By topic and number of owners."""
+        self._stages: dict[str, Stage] = {}
+        """By topic, the one that was needed last."""
         for topic in TOPICS:
             peer.inbox.admit(topic, self._fits, partial(self._is_expected, topic))
 
     def send(self, topic: str, step: int, pieces: Pieces, receivers: Sequence[int]) -> None:
         """Sign and send a message; a receiver that owns no partition may refuse to download it."""
         peer = self._peer
-        owners = peer.history.owners[step]
-        size_bytes = self.size_bytes(topic, step)
+        stage = self._stage(topic, step)
+        owners = stage.owners
         traffic = Traffic.GRADIENT if topic in (PART, TOTAL) else Traffic.CONTROL
-        body = self._body(topic, pieces, receivers[0])
-        message = peer.job.messenger.make(peer, topic, step, pieces, size_bytes, body, traffic)
+        body = _statement(topic, pieces, receivers[0])
+        message = peer.job.messenger.make(peer, topic, step, pieces, stage.payload_bytes, body, traffic)
         # Relays may share a message for several receivers; one for a single receiver takes its own path.
         awaiting = [other for other in receivers if other in owners] if len(receivers) > 1 else []
         if awaiting:
@@ -104,20 +107,21 @@ class SumMessages:
 
     def size_bytes(self, topic: str, step: int) -> int:
         """Return the size of a message's content on the wire."""
-        return self._form(topic, len(self._peer.history.owners[step])).payload_bytes
-
-    def _form(self, topic: str, owners: int) -> Form:
-        form = self._forms.get((topic, owners))
-        if form is None:
-            training = self._peer.job.training
-            form = Form(piece_lengths(training, topic, owners), payload_bytes(training, topic, owners))
-            self._forms[topic, owners] = form
-        return form
+        return self._stage(topic, step).payload_bytes
 
     def senders(self, topic: str, step: int) -> Collection[int]:
         """Return who owes a message on a topic, ascending."""
-        history = self._peer.history
-        return history.posted[step] if topic in (PART, REPORT) else history.owners[step]
+        return self._stage(topic, step).senders
+
+    def _stage(self, topic: str, step: int) -> Stage:
+        stage = self._stages.get(topic)
+        if stage is None or stage.step != step:
+            history, training = self._peer.history, self._peer.job.training
+            owners = history.owners[step]
+            senders = history.posted[step] if topic in (PART, REPORT) else dict.fromkeys(owners)
+            sizes = piece_lengths(training, topic, len(owners)), payload_bytes(training, topic, len(owners))
+            stage = self._stages[topic] = Stage(step, frozenset(owners), senders, *sizes)
+        return stage
 
     def arrived(self, topic: str, step: int) -> tuple[Pieces, ...] | None:
         """Return the messages of all senders in their order, or None if one is missing."""
@@ -125,47 +129,47 @@ class SumMessages:
         senders = self.senders(topic, step)
         return tuple(held[sender].content for sender in senders) if len(held) == len(senders) else None
 
-    def _is_due(self, topic: str, step: int, sender: int, size_bytes: int) -> bool:
+    def _due_in(self, topic: str, step: int, sender: int, size_bytes: int) -> Stage | None:
+        """Return the stage in which a message with this header is due to this peer, if any."""
         peer = self._peer
-        owners = peer.history.owners.get(step)
-        if owners is None or sender not in self.senders(topic, step):
-            return False
-        is_for_me = topic == TOTAL or peer.index in owners
-        return is_for_me and size_bytes == self._form(topic, len(owners)).payload_bytes
+        if step not in peer.history.owners:
+            return None
+        stage = self._stage(topic, step)
+        is_for_me = topic == TOTAL or peer.index in stage.owners
+        return stage if is_for_me and sender in stage.senders and size_bytes == stage.payload_bytes else None
 
     def _is_expected(self, topic: str, step: int, sender: int, size_bytes: int) -> bool:
-        return self._is_due(topic, step, sender, size_bytes) and self._whole.will_use(step)
+        return self._due_in(topic, step, sender, size_bytes) is not None and self._whole.will_use(step)
 
     def _fits(self, step: int, sender: int, message: Message) -> bool:
         """Return whether a message is due, well formed and signed, and its first sketch the committed one."""
-        peer = self._peer
-        job = peer.job
-        if not self._is_due(message.topic, step, sender, message.payload_bytes):
+        stage = self._due_in(message.topic, step, sender, message.payload_bytes)
+        if stage is None:
             return False
-        owners = len(peer.history.owners[step])
-        if message.topic != PART:  # all receivers get this very message
-            return job.sum_messages.get((message, owners), lambda: self._is_intact(message, owners))
-        if not self._is_intact(message, owners):
+        if message.topic == PART:
+            return self._is_intact(message, stage) and self._has_committed_sketch(message)
+        shared = message, len(stage.owners)  # all receivers get this very message
+        return self._peer.job.sum_messages.get(shared, partial(self._is_intact, message, stage))
+
+    def _is_intact(self, message: Message, stage: Stage) -> bool:
+        """Return whether a message is well formed, and signed by its sender."""
+        peer, pieces = self._peer, message.content
+        if type(pieces) is not tuple:
             return False
-        _, first, path = message.content
-        root = peer.history.roots[step][sender]
+        if [len(piece) if type(piece) is bytes else None for piece in pieces] != stage.lengths:
+            return False
+        return peer.job.messenger.states(message, _statement(message.topic, pieces, peer.index))
+
+    def _has_committed_sketch(self, part: Message) -> bool:
+        job, step, sender = self._peer.job, part.step, part.sender
+        _, first, path = part.content
+        root = self._peer.history.roots[step][sender]
         return job.sum_messages.get(
             (root, step, sender, first, path),
             lambda: proves_last_part(root, job.terms.run, step, sender, len(job.lengths), sha256(first), path),
         )
 
-    def _is_intact(self, message: Message, owners: int) -> bool:
-        """Return whether a message is well formed, and signed by its sender."""
-        pieces = message.content
-        if type(pieces) is not tuple:
-            return False
-        lengths = [len(piece) if type(piece) is bytes else None for piece in pieces]
-        if lengths != self._form(message.topic, owners).lengths:
-            return False
-        body = self._body(message.topic, pieces, self._peer.index)
-        return message.digest == body and self._peer.job.messenger.is_authentic(message)
 
-    def _body(self, topic: str, pieces: Pieces, receiver: int) -> bytes:
-        """Return the digest that is signed. A partition names its owner, so that nobody can redirect it."""
-        parts = (receiver.to_bytes(4, "little") if topic == PART else b"", *pieces)
-        return self._peer.job.sum_messages.get(parts, lambda: digest("simdfl/sum", *parts))
+def _statement(topic: str, pieces: Pieces, receiver: int) -> tuple[str, *Pieces]:
+    """Return what is signed. A partition names its owner, so that nobody can redirect it."""
+    return "simdfl/sum", receiver.to_bytes(4, "little") if topic == PART else b"", *pieces

@@ -115,7 +115,8 @@ class Bls12381Fast(Group):
         """Return the products of vectors with `points`; of known multiples of g and h by compiled code."""
         known = [(0, 1) if point == self.g else self._logarithms.get(point) for point in points]
         self._products += len(vectors) * len(points)
-        if None in known or self._products < _COMPILED_FROM:
+        of_all_dealers = len(vectors) * len(points) ** 2  # each holder of a key deals as well
+        if None in known or max(self._products, of_all_dealers) < _COMPILED_FROM:
             return super().multiply_all(vectors, points)
         places, factors = zip(*known)
         scalars = [
@@ -130,11 +131,11 @@ class Bls12381Fast(Group):
     @cached_property
     def _multiples(self) -> Callable[[Sequence[int], Sequence[int]], list[bytes]]:
         """Multiples of g and h, many at once."""
-        from simdfl.crypto.groups.compiled_points import ManyMultiples  # numba takes a second
+        from simdfl.crypto.groups.compiled_points import DIGIT_BITS, DIGITS, ManyMultiples  # numba takes a second
 
         doubled = [[self.g], [self.h]]
         for powers in doubled:
-            while len(powers) < 8 * SCALAR_BYTES:
+            while len(powers) < DIGITS * DIGIT_BITS:
                 powers.append(powers[-1] + powers[-1])
         return ManyMultiples([[power.to_xy_bytes_le() for power in powers] for powers in doubled])
 

@@ -38,6 +38,8 @@ INVERTING = _words(PRIME - 2)
 """The exponent that inverts a number, by Fermat's little theorem."""
 ONE, PLAIN_ONE, NOTHING = _words(FORM % PRIME), _words(1), _words(0)
 UNIT = np.uint64(1)
+DIGITS, DIGIT_BITS = 20, 13
+"""How scalars are cut. Longer digits save few additions, and their table outgrows the processor's caches."""
 
 # ---- arithmetic: LLVM knows whole numbers of any length, Python calls them by `builder`
 
@@ -162,36 +164,38 @@ def leave_form(points: np.ndarray) -> None:
 class ManyMultiples:
     """Multiples of a few points, many at once.
 
-    Kept are ``256^k j`` times every point for all k < 32 and j < 256. A multiple is the sum of 32 of these, one a
-    byte of the scalar. What is added is never equal or opposite: it belongs to other bytes of one scalar, and
-    together both are less than the order.
+    A scalar has 20 digits in base B = 2^13, and the table holds ``B^k j`` times every point for all k < 20 and
+    j < B, in 16 MB a point. A multiple is the sum of one entry for each digit. What is added is never equal or
+    opposite: it belongs to other digits of one scalar, and together both are less than the order.
 
     Parameters
     ----------
     powers : list of list of bytes
-        For every point its multiples by 1, 2, 4, …, 2^255, each as x and y, the lowest byte first.
+        For every point its multiples by 1, 2, 4, …, 2^259, each as x and y, the lowest byte first.
     """
 
     def __init__(self, powers: Sequence[Sequence[bytes]]) -> None:
         raw = b"".join(_enter_form(power) for of_point in powers for power in of_point)
-        doubled = np.frombuffer(raw, "<u8").reshape(len(powers), SCALAR_BYTES, 8, 2 * WORDS)
-        table = np.zeros((len(powers), SCALAR_BYTES, 1 << 8, 2 * WORDS), np.uint64)
-        for bit in range(8):
+        doubled = np.frombuffer(raw, "<u8").reshape(len(powers), DIGITS, DIGIT_BITS, 2 * WORDS)
+        table = np.zeros((len(powers), DIGITS, 1 << DIGIT_BITS, 2 * WORDS), np.uint64)
+        for bit in range(DIGIT_BITS):
             smaller, more = table[:, :, : 1 << bit], doubled[:, :, bit : bit + 1]
             table[:, :, 1 << bit : 2 << bit] = _add(smaller, np.broadcast_to(more, smaller.shape))
         self._table = table.reshape(-1, 2 * WORDS)
 
     def __call__(self, places: Sequence[int], scalars: Sequence[int]) -> list[bytes]:
         """Return ``scalars[k]``, which is below the order and not 0, times the point at ``places[k]``."""
-        raw = b"".join([scalar.to_bytes(SCALAR_BYTES, "little") for scalar in scalars])
-        digits = np.frombuffer(raw, np.uint8).reshape(-1, SCALAR_BYTES).T
-        rows = np.multiply(places, SCALAR_BYTES) + np.arange(SCALAR_BYTES)[:, None] << 8 | digits
-        points = self._table.take(rows, axis=0)  # an index for each dimension would take three times as long
-        while len(points) > 1:
-            half = len(points) // 2
-            points = _add(points[:half], points[half:])
-        leave_form(points[0])
-        return [point.tobytes() for point in points[0]]
+        raw = b"".join([scalar.to_bytes(SCALAR_BYTES + 2, "little") for scalar in scalars])
+        octets = np.frombuffer(raw, np.uint8).reshape(len(scalars), -1).T.astype(np.int64)
+        first, shift = np.divmod(DIGIT_BITS * np.arange(DIGITS), 8)
+        three = octets[first] | octets[first + 1] << 8 | octets[first + 2] << 16
+        digits = three >> shift[:, None] & (1 << DIGIT_BITS) - 1
+        rows = np.multiply(places, DIGITS) + np.arange(DIGITS)[:, None] << DIGIT_BITS | digits
+        points = self._table.take(rows[0], axis=0)  # an index for each dimension would take three times as long
+        for row in rows[1:]:
+            points = _add(points, self._table.take(row, axis=0))
+        leave_form(points)
+        return [point.tobytes() for point in points]
 
 
 def _add(left: np.ndarray, right: np.ndarray) -> np.ndarray:

@@ -4,14 +4,16 @@ Coefficients are listed from the constant upwards. Receivers own the points 1 ..
 """
 
 from collections.abc import Iterable, Sequence
-from functools import lru_cache
+from functools import lru_cache, reduce
+from itertools import pairwise
 from math import factorial
 
 import numpy as np
 
 LARGEST_SMALL = 1 << 31
 """Products of two numbers below it fit 64 bits."""
-HALF = 16
+DIGIT_BITS = 16
+"""Sums of two million products of such digits are exact in float64."""
 
 
 def evaluate(coefficients: Sequence[int], x: int, order: int) -> int:
@@ -27,45 +29,47 @@ def evaluate(coefficients: Sequence[int], x: int, order: int) -> int:
 
 
 def evaluate_many(polynomials: Sequence[Sequence[int]], points: Iterable[int], order: int) -> list[list[int]]:
-    """Return of each polynomial the values at all `points`; all have equally many coefficients."""
-    points = tuple(points)
-    if order > LARGEST_SMALL:
-        return _evaluate_side_by_side(polynomials, points, order)
-    coefficients = np.array(polynomials, dtype=np.int64).T
-    powers = _powers(points, len(coefficients), order)
-    # In halves of 16 bits: so sums of up to 65 000 products fit 64 bits.
-    upper, lower = powers @ (coefficients >> HALF) % order, powers @ (coefficients & (1 << HALF) - 1)
-    values: list[list[int]] = (((upper << HALF) + lower) % order).T.tolist()
-    return values
+    """Return of each polynomial the values at all `points`; all have equally many coefficients, below `order`.
+
+    This is the product of the coefficients with a Vandermonde matrix, which BLAS computes digit by digit.
+    """
+    powers = _powers(tuple(points), len(polynomials[0]), order)
+    length, count, n_points = powers.shape
+    coefficients = _digits(polynomials, order)
+    sums = np.zeros((2 * length + 2, len(polynomials), n_points))
+    for place, digit in enumerate(powers):
+        sums[place : place + length] += (coefficients.reshape(-1, count) @ digit).reshape(length, -1, n_points)
+    return _numbers(sums.astype(np.int64), order)
 
 
-def _evaluate_side_by_side(
-    polynomials: Sequence[Sequence[int]], points: Sequence[int], order: int
-) -> list[list[int]]:
-    """Evaluate all polynomials in one long number, in which each has room for its value: Python's fastest way."""
-    count, farthest = len(polynomials[0]), max(map(abs, points))
-    room = (order * max(1, count) * max(1, farthest) ** count).bit_length() // 8 + 1
-    rows = [
-        int.from_bytes(b"".join([c.to_bytes(room, "little") for c in same]), "little")
-        for same in zip(*polynomials, strict=True)
-    ]
-    values = []
-    for x in points:
-        if x < 0:
-            values.append([evaluate(coefficients, x, order) for coefficients in polynomials])
-            continue
-        total = 0
-        for row in reversed(rows):
-            total = total * x + row
-        raw = total.to_bytes(room * len(polynomials), "little")
-        values.append([int.from_bytes(raw[at : at + room], "little") % order for at in range(0, len(raw), room)])
-    return [list(own) for own in zip(*values, strict=True)]
-
-
-@lru_cache(maxsize=64)
+@lru_cache(maxsize=8)
 def _powers(points: tuple[int, ...], count: int, order: int) -> np.ndarray:
-    """Return ``x^k`` modulo `order` for all points x and k = 0 .. `count` - 1."""
-    return np.array([[pow(x, k, order) for k in range(count)] for x in points], dtype=np.int64)
+    """Return the digits of ``x^k`` modulo `order`, for k = 0 .. `count` - 1 and all points x."""
+    rows = [[1] * len(points)]
+    while len(rows) < count:
+        rows.append([power * x % order for power, x in zip(rows[-1], points)])
+    return _digits(rows, order)
+
+
+def _digits(rows: Sequence[Sequence[int]], order: int) -> np.ndarray:
+    """Return the digits (length, rows, columns) of numbers below `order` in float64, the lowest first."""
+    length = -(-order.bit_length() // DIGIT_BITS)
+    raw = b"".join([number.to_bytes(2 * length, "little") for row in rows for number in row])
+    return np.frombuffer(raw, "<u2").reshape(len(rows), -1, length).transpose(2, 0, 1).astype(float, order="C")
+
+
+def _numbers(sums: np.ndarray, order: int) -> list[list[int]]:
+    """Return the numbers modulo `order` whose digits (length, rows, columns) still lack their carries."""
+    if order <= LARGEST_SMALL:
+        small: list[list[int]] = reduce(
+            lambda high, low: ((high << DIGIT_BITS) + low) % order, sums[::-1]
+        ).tolist()
+        return small
+    for lower, higher in pairwise(sums):
+        higher += lower >> DIGIT_BITS
+    digits = sums.transpose(1, 2, 0).astype("<u2", order="C")
+    rows = digits.view(f"V{digits.shape[-1] * 2}")[..., 0].tolist()
+    return [[int.from_bytes(raw, "little") % order for raw in row] for row in rows]
 
 
 def lagrange_at(x: int, indices: Sequence[int], order: int) -> list[int]:

@@ -172,10 +172,10 @@ class Checks:
         root = peer.history.roots[record.step][suspect]
         if owed.root(job.terms.run, record.step, suspect) != root:
             return False
-        contributors = list(peer.history.posted.get(record.step, ()))
+        contributors = peer.history.posted.get(record.step, ())
         if record.header is None or suspect not in contributors:  # a fallback, or probation
             return True
-        return job.is_reported(record.header, contributors.index(suspect), root, owed)
+        return job.is_reported(record.header, list(contributors).index(suspect), root, owed)
 
     def _is_close(
         self, record: StepRecord, suspect: int, shown: Stretch, margin: float, canary_seed: int | None

@@ -22,7 +22,7 @@ from simdfl.network.flow.shares import SHOWING_SLOWDOWN
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.beacon.state import Beacon, ShownSecret
 from simdfl.protocols.verified.disputes.stretches import Stretch, drawn_stretch
-from simdfl.protocols.verified.job import Gradient, LeftOut
+from simdfl.protocols.verified.job import Gradient, Job, LeftOut
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
@@ -63,6 +63,18 @@ def longest_bytes(training: Training, what: str) -> int:
     }[what]
 
 
+def needed_kinds(job: Job) -> set[str]:
+    """Return the kinds of evidence that a check in this job can need."""
+    is_needed = {
+        "GRADIENT": job.arithmetic.shows,
+        "BATCH": job.training.shards is not None,
+        "LEFT OUT": job.training.packing.feedback > 0 and not job.terms.replay_steps,
+        "STRETCH": job.shows_rounds,
+        "LOT": job.terms.canary_permille > 0,
+    }
+    return {what for what in EVIDENCE if is_needed[what]}
+
+
 def showing_all_s(peer: Member) -> float:
     """Return the time to disclose one dispute's evidence to all voters, over the slowest link."""
     size_bytes = peer.job.training.shown_bytes(peer.job.arithmetic.shows)
@@ -81,6 +93,7 @@ class Evidence:
 
     def __init__(self, peer: Member, beacon: Beacon, requests: Requests) -> None:
         self._peer, self._beacon, self._requests = peer, beacon, requests
+        self._kinds = needed_kinds(peer.job)
         self._requests.serve("SHOW", self._serve)
         self._take("BATCH", self._is_batch)
         self._take("LOT", self._take_canary_seed)
@@ -97,6 +110,8 @@ class Evidence:
 
         All requests go out at once, since the adversary can delay every round trip.
         """
+        if self._kinds.isdisjoint(what):
+            return True
         self.request(step, whom, *what)
         for one in what:
             if self._is_lacking(step, whom, one):
@@ -117,17 +132,10 @@ class Evidence:
 
     def _is_needed(self, step: int, whom: int, what: str) -> bool:
         """Return whether a check needs this evidence: no other is requested, disclosed or accepted."""
-        job = self._peer.job
-        if what == "LEFT OUT":  # an update includes the residual of the previous one
-            is_shown = job.training.packing.feedback > 0 and not job.terms.replay_steps
-            return is_shown and self._peer.history.residual_step(step, whom) is not None
-        needed = {
-            "GRADIENT": job.arithmetic.shows,
-            "BATCH": job.training.shards is not None,
-            "STRETCH": job.shows_rounds,
-            "LOT": job.terms.canary_permille > 0,
-        }
-        return needed[what]
+        if what not in self._kinds:
+            return False
+        # An update includes the residual of the previous one, if there is one.
+        return what != "LEFT OUT" or self._peer.history.residual_step(step, whom) is not None
 
     def shown(self, step: int, whom: int, what: str) -> Any:
         """Return a peer's evidence for a step, which must have arrived unless it is the own."""

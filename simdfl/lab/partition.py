@@ -23,4 +23,4 @@ def partitioned(scenario: Scenario, for_s: int) -> Scenario:
         at_s = max((row["finished_s"] for row in pilot.run().steps if row["step"] <= before), default=0.0)
     count = scenario.peers.count
     spell = SpellConfig(at_s=at_s, for_s=for_s, split=[[*range(count // 2)], [*range(count // 2, count)]])
-    return scenario.model_copy(update={"network": scenario.network.model_copy(update={"schedule": [spell]})})
+    return scenario.with_value("network.schedule", [spell])

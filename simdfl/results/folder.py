@@ -132,8 +132,7 @@ def _write_all(folder: Path, loaded: Loaded, results: dict[str, RunResult], tabl
     scenario = without_inputs(with_graph_as_file(loaded.scenario), private)
     main = next(iter(results.values()))
     batch_size = main.settings.get("learning.batch_size", scenario.learning.batch_size)  # it may be a loader's
-    learning = scenario.learning.model_copy(update={"batch_size": batch_size})
-    scenario = scenario.model_copy(update={"learning": learning})
+    scenario = scenario.with_value("learning.batch_size", batch_size)
     (folder / SCENARIO).write_text(published(scenario, loaded.derived), encoding="utf-8")
     copy_files(scenario.model_dump(), folder)
     (folder / SUMMARY).write_text(summary_text(tables), encoding="utf-8")

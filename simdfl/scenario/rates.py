@@ -68,8 +68,7 @@ def with_outer_rate(scenario: Scenario) -> Scenario:
     learning = scenario.learning
     if "learning_rate" in learning.optimiser.model_fields_set or learning.local_steps is None:
         return scenario
-    outer = learning.optimiser.model_copy(update={"learning_rate": _default_in(scenario, OUTER)})
-    return scenario.model_copy(update={"learning": learning.model_copy(update={"optimiser": outer})})
+    return scenario.with_value("learning.optimiser.learning_rate", _default_in(scenario, OUTER))
 
 
 def rounds_factor(scenario: Scenario) -> float:

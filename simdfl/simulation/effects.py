@@ -7,6 +7,7 @@ traits, and a test compares these with the calls of a run.
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from operator import attrgetter
 
 from adversaries import ADVERSARIES, FAULTS
 from simdfl.errors import UserError
@@ -35,6 +36,8 @@ NEEDS: tuple[tuple[str, str, Callable[[Scenario], int]], ...] = (
     ("protocol.canary_permille", "validators, whom canaries test", lambda scenario: scenario.protocol.validators),
 )
 """Keys of verification that are refused unless a run has what they work on: in words, and as a test."""
+WIDENING = {"protocol.exchange": "partitioned", "network.routing": "overlay"}
+"""Values under which a protocol asks its peers for further decisions, so that further attacks act."""
 
 
 def changes(attack: type[Behaviour], base: type[Behaviour]) -> frozenset[str]:
@@ -135,29 +138,20 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
     """
     scenarios = list(scenarios)
     running = {scenario.protocol.name for scenario in scenarios}
-    has_sums = any(scenario.protocol.exchange == "partitioned" for scenario in scenarios)
-    has_relays = any(scenario.network.routing == "overlay" for scenario in scenarios)
-    for scenario in map(_routed, scenarios) if has_relays else scenarios:
-        for sentence, protocols in without_effect(_partitioned(scenario) if has_sums else scenario, running):
+    widened = scenarios
+    for key, value in WIDENING.items():
+        if value in map(attrgetter(key), scenarios):
+            widened = [scenario.with_value(key, value) for scenario in widened]
+    for scenario in widened:
+        for sentence, protocols in without_effect(scenario, running):
             if not running & protocols:
                 cures = [name for name in SHIPPED if name in protocols]
-                if sentence not in dict(without_effect(_partitioned(scenario))):
-                    cures.append("protocol.exchange: partitioned")
-                if sentence not in dict(without_effect(_routed(scenario))):
-                    cures.append("network.routing: overlay")
+                for key, value in WIDENING.items():
+                    if sentence not in dict(without_effect(scenario.with_value(key, value))):
+                        cures.append(f"{key}: {value}")
                 instead = f", or use {' or '.join(cures)}" if cures else ""
                 raise UserError(f"{sentence}; leave it out{instead}")
     for key, needed, has_needed in NEEDS:
         stating = [scenario for scenario in scenarios if is_changed(scenario, key)]
         if stating and not any(map(has_needed, stating)):
             raise UserError(f"{key} has no effect without {needed}; leave it out")
-
-
-def _routed(scenario: Scenario) -> Scenario:
-    return scenario.model_copy(update={"network": scenario.network.model_copy(update={"routing": "overlay"})})
-
-
-def _partitioned(scenario: Scenario) -> Scenario:
-    return scenario.model_copy(
-        update={"protocol": scenario.protocol.model_copy(update={"exchange": "partitioned"})}
-    )

@@ -33,8 +33,7 @@ def show(settings: Settings) -> dict[str, Any]:
 
 def _observe(scenario: Scenario) -> tuple[RunResult, dict[int, dict[str, Any]]]:
     """Run a scenario; return its result, and its steps by their number."""
-    network = scenario.network.model_copy(update={"fidelity": "event"})  # only this engine shows every copy
-    world = build(scenario.model_copy(update={"network": network}))
+    world = build(scenario.with_value("network.fidelity", "event"))  # only this engine shows every copy
     copies: list[Copy] = []
     world.network.transport.on_copy = copies.append
     run = world.run()

@@ -1,48 +1,47 @@
 """The figures of a run, which are columns of a sweep's ``runs``, and the other columns of a sweep's tables."""
 
 import math
+from functools import partial
 
 from simdfl.results.metrics.column_record import SHARE, SIGNED, Column
 from simdfl.results.metrics.table_columns import OF_DISCLOSURE, OF_UPDATES
 
+# ---- kinds of columns
+
+_count = partial(Column, dtype="Int64")
+_score = partial(Column, bounds=SHARE, more_is_better=True)
+_r2 = partial(Column, bounds=(-math.inf, 1.0), more_is_better=True)
+_assurance_part = partial(Column, unit="kB", part_of="assurance_bytes")
+_overhead_part = partial(Column, unit="s", part_of="overhead_step_s", bounds=SIGNED)
+
 # ---- groups that are shown together
 
 OF_BREAKDOWN = (
-    Column(
+    _score(
         "peer_accuracy_mean",
         "mean of the honest peers' final accuracies on their own distributions, 0 to 1",
         label="peers' mean accuracy",
-        bounds=SHARE,
-        more_is_better=True,
     ),
-    Column(
+    _score(
         "shared_accuracy",
         "accuracy of the server's model on the whole test set, where clients keep personal models; else empty",
         label="shared model's accuracy",
-        bounds=SHARE,
-        more_is_better=True,
     ),
     Column("peer_accuracy_std", "their standard deviation", label="deviation among peers", unit="points"),
-    Column(
+    _score(
         "peer_accuracy_worst_tenth",
         "their mean over the worst tenth of these peers, rounded up to whole peers",
         label="worst tenth of peers",
-        bounds=SHARE,
-        more_is_better=True,
     ),
-    Column(
+    _score(
         "macro_recall",
         "mean of the classes' final recalls (balanced accuracy), 0 to 1; empty, like the next three, for texts "
         "and where the targets are no classes",
         label="macro recall",
-        bounds=SHARE,
-        more_is_better=True,
     ),
-    Column("worst_recall", "least recall of a class", label="worst recall", bounds=SHARE, more_is_better=True),
-    Column("macro_f1", "mean of the classes' F1 scores", label="macro F1", bounds=SHARE, more_is_better=True),
-    Column(
-        "auc", "mean of the classes' areas under the ROC curve", label="AUC", bounds=SHARE, more_is_better=True
-    ),
+    _score("worst_recall", "least recall of a class", label="worst recall"),
+    _score("macro_f1", "mean of the classes' F1 scores", label="macro F1"),
+    _score("auc", "mean of the classes' areas under the ROC curve", label="AUC"),
 )
 OF_LEAKAGE = (
     Column(
@@ -58,11 +57,10 @@ OF_LEAKAGE = (
         label="PSNR of its control",
         unit="dB",
     ),
-    Column(
+    _count(
         "samples_recovered",
         "distinct samples of honest peers that division recovers exactly, whole run; empty for a model without a"
         " dense layer that fits its input",
-        dtype="Int64",
     ),
 )
 OF_PRIVACY = (
@@ -105,32 +103,26 @@ OF_OUTCOME = (
     Column("scenario_digest", "SHA-256 of the scenario that was run"),
 )
 OF_RUN = (
-    Column("steps", "training steps that were finished", dtype="Int64", more_is_better=True),
+    _count("steps", "training steps that were finished", more_is_better=True),
     Column(
         "simulated_s", "simulated time of the whole run, setup included, s", label="time of the run", unit="s"
     ),
-    Column(
+    _score(
         "accuracy",
         "share of test samples that the final model classifies correctly, 0 to 1; R² in regression; with "
         "personal models, the clients' mean on their own distributions",
         label="accuracy",
-        bounds=SHARE,
-        more_is_better=True,
     ),
-    Column(
+    _score(
         "best_accuracy",
         "highest accuracy among the evaluations of steps that no rollback has undone; as the test set has chosen "
         "that step, it is optimistic; R² in regression",
         label="best accuracy",
-        bounds=SHARE,
-        more_is_better=True,
     ),
-    Column(
+    _score(
         "last5_accuracy",
         "mean accuracy of the last five of these evaluations, or of all if they are fewer; R² in regression",
         label="accuracy of the last 5 evaluations",
-        bounds=SHARE,
-        more_is_better=True,
     ),
     Column("loss", "mean cross-entropy of the final model on the test samples, nats", label="loss", unit="nats"),
     Column(
@@ -212,29 +204,23 @@ OF_RUN = (
         label="gradient traffic",
         unit="kB",
     ),
-    Column(
+    _assurance_part(
         "control_bytes",
         "bytes sent by a peer in a step: commitments, reports, openings, gossip included; mean",
         label="of it control",
-        unit="kB",
         label_alone="control traffic",
-        part_of="assurance_bytes",
     ),
-    Column(
+    _assurance_part(
         "beacon_bytes",
         "bytes sent by a peer in a step: PVSS transcripts and shares, gossip included; mean",
         label="beacon",
-        unit="kB",
         label_alone="beacon traffic",
-        part_of="assurance_bytes",
     ),
-    Column(
+    _assurance_part(
         "chain_bytes",
         "bytes sent by a peer in a step: transactions and the sidechain's blocks and votes; mean",
         label="chain",
-        unit="kB",
         label_alone="chain traffic",
-        part_of="assurance_bytes",
     ),
     Column(
         "assurance_bytes",
@@ -264,18 +250,15 @@ OF_RUN = (
         label="of these, validations",
         label_alone="validations of a step",
     ),
-    Column(
+    _score(
         "recomputed_share",
         "share of the included gradients that another, honest peer has recomputed (verified)",
         label="gradients recomputed",
-        bounds=SHARE,
-        more_is_better=True,
     ),
-    Column(
+    _count(
         "free_checks",
         "checks that fit into the time for which every honest peer's device idles in a step; empty where "
         "protocol.checks has no effect",
-        dtype="Int64",
     ),
     Column(
         "replay_memory_bytes",
@@ -296,18 +279,12 @@ OF_RUN = (
         "ended_early or no_conviction",
         dtype="str",
     ),
-    Column(
-        "assumed_byzantine",
-        "Byzantine peers (b) up to which it holds",
-        label="tolerated attackers",
-        dtype="Int64",
-    ),
-    Column(
+    _count("assumed_byzantine", "Byzantine peers (b) up to which it holds", label="tolerated attackers"),
+    _count(
         "expected_byzantine",
         "Byzantine peers that the defence is set up for: b in verified, or the f of an aggregator that gets all "
         "peers' updates; else empty",
         label="expected attackers",
-        dtype="Int64",
     ),
     Column(
         "escape_probability",
@@ -316,16 +293,14 @@ OF_RUN = (
         label="probability of an escape",
         bounds=SHARE,
     ),
-    Column(
+    _score(
         "detection_probability",
         "probability that an honest validator or checker detects an invalid gradient, in the worst step, if b "
         "peers collude, or all attackers if these are more; empty: no verification",
-        bounds=SHARE,
-        more_is_better=True,
     ),
     Column("transactions", "transactions on the paid chain in a step; mean"),
     Column("channel_calls", "transactions on the peers' sidechain in a step; mean"),
-    Column("failed_transactions", "transactions that reverted, whole run", dtype="Int64"),
+    _count("failed_transactions", "transactions that reverted, whole run"),
     Column("gas", "gas used on the paid chain in a step; mean", label="gas of a step", unit="thousands"),
     Column("fees_wei", "fees paid, whole run, wei; text, as it may exceed 64 bits", dtype="str"),
     Column("fees_eth", "the same in ETH, as a number", label="fees", unit="ETH"),
@@ -342,50 +317,34 @@ OF_RUN = (
     Column("raised_bids", "fee bumps of pending transactions, whole run"),
     Column("reorganisations", "times that another branch of the paid chain overtook, whole run"),
     Column("stale_blocks", "blocks of the paid chain that are not on its canonical branch, whole run"),
-    Column("byzantine", "Byzantine peers", label="Byzantine in all", dtype="Int64"),
-    Column(
+    _count("byzantine", "Byzantine peers", label="Byzantine in all"),
+    _count(
         "attack_steps",
         "steps in which an attacker has decided otherwise than an honest peer, for the least active group; 0: an "
         "attack never acted; empty without attackers, and in live runs",
         label="steps with an attack",
-        dtype="Int64",
     ),
-    Column(
-        "fault_steps",
-        "the same for faults; a crash counts once",
-        label="steps with a fault",
-        dtype="Int64",
-    ),
-    Column(
+    _count("fault_steps", "the same for faults; a crash counts once", label="steps with a fault"),
+    _count(
         "byzantine_removed",
         "Byzantine peers banned or ejected by the end; empty, like the next three, if a user's contracts do not "
         "tell",
         label="Byzantine removed",
-        dtype="Int64",
         more_is_better=True,
     ),
-    Column("honest_banned", "honest peers that were banned", label="honest banned", dtype="Int64"),
-    Column(
-        "honest_unseated", "honest peers that were ejected, but not banned", label="honest ejected", dtype="Int64"
-    ),
-    Column(
-        "honest_suspended",
-        "honest peers that were suspended at least once",
-        label="honest suspended",
-        dtype="Int64",
-    ),
-    Column(
+    _count("honest_banned", "honest peers that were banned", label="honest banned"),
+    _count("honest_unseated", "honest peers that were ejected, but not banned", label="honest ejected"),
+    _count("honest_suspended", "honest peers that were suspended at least once", label="honest suspended"),
+    _count(
         "applied_updates",
         "updates in the final model: the steps that were neither skipped nor undone",
         label="updates applied",
-        dtype="Int64",
         more_is_better=True,
     ),
-    Column(
+    _count(
         "skipped_steps",
         "steps without an update, as too few gradients were included (verified, secure_aggregation)",
         label="updates skipped",
-        dtype="Int64",
     ),
     Column(
         "left_out_share",
@@ -393,18 +352,16 @@ OF_RUN = (
         label="honest gradients left out",
         bounds=SHARE,
     ),
-    Column(
+    _count(
         "undone_steps",
         "steps that rollbacks have undone; empty without protocol.rollback_steps",
         label="steps undone",
-        dtype="Int64",
     ),
-    Column(
+    _count(
         "invalid_gradients_kept",
         "gradients in the final model that differ from those that their contributors owed, as the simulator "
         "knows them, whether or not anybody has noticed; empty except in verified",
         label="invalid gradients kept",
-        dtype="Int64",
     ),
     Column(
         "honest_dropped_share",
@@ -414,21 +371,18 @@ OF_RUN = (
         unit="%",
         bounds=SHARE,
     ),
-    Column(
+    _score(
         "byzantine_dropped_share",
         "true-positive rate of the aggregator, 0 to 1: the same over the poisoned updates, so without an "
         "attacker's honest ones; 1 less it is the false-negative rate",
         label="Byzantine updates dropped",
         unit="%",
-        bounds=SHARE,
-        more_is_better=True,
     ),
     Column("no_weights_reason", "why the table aggregation has no rows; empty if it has", dtype="str"),
-    Column(
+    _count(
         "fallback_steps",
         "steps that sent whole updates, as no sum was accepted (protocol.exchange: partitioned)",
         label="fallbacks",
-        dtype="Int64",
     ),
     *OF_UPDATES,
     *OF_DISCLOSURE,
@@ -461,41 +415,26 @@ OF_OVERHEAD = (
         unit="s",
         bounds=SIGNED,
     ),
-    Column(
+    _overhead_part(
         "overhead_compute_s",
         "compute_s beyond the twin's, s",
         label="of it computing",
-        unit="s",
         label_alone="added computing",
-        part_of="overhead_step_s",
-        bounds=SIGNED,
     ),
-    Column(
-        "overhead_traffic_s",
-        "traffic_s beyond the twin's, s",
-        label="sending",
-        unit="s",
-        label_alone="added sending",
-        part_of="overhead_step_s",
-        bounds=SIGNED,
+    _overhead_part(
+        "overhead_traffic_s", "traffic_s beyond the twin's, s", label="sending", label_alone="added sending"
     ),
-    Column(
+    _overhead_part(
         "overhead_chain_s",
         "chain_s beyond the twin's, s",
         label="waiting for blocks",
-        unit="s",
         label_alone="added waiting for blocks",
-        part_of="overhead_step_s",
-        bounds=SIGNED,
     ),
-    Column(
+    _overhead_part(
         "overhead_waiting_s",
         "waiting_s beyond the twin's, s",
         label="other waiting",
-        unit="s",
         label_alone="other added waiting",
-        part_of="overhead_step_s",
-        bounds=SIGNED,
     ),
     Column("overhead_time_ratio", "overhead_step_s as a share of the twin's step_s", bounds=SIGNED),
     Column("overhead_compute_ratio", "overhead_compute_s as a share of the twin's compute_s", bounds=SIGNED),
@@ -510,13 +449,11 @@ OF_RATIOS = (
         "target_loss", "test loss to reach: output.target_loss, else what the twin keeps from mid-run on, nats"
     ),
     Column("target_accuracy", "test accuracy to reach instead, from output.target_accuracy"),
-    Column(
+    _score(
         "target_reached",
         "1 if the run reaches the target and keeps it, else 0; empty without a target",
         label="target reached",
         unit="% of seeds",
-        bounds=SHARE,
-        more_is_better=True,
     ),
     Column(
         "target_s",
@@ -563,13 +500,7 @@ OF_RATIOS = (
         label="bytes sent",
         unit="× twin",
     ),
-    Column(
-        "twin_accuracy",
-        "the twin's accuracy, or its R² in regression",
-        label="twin's accuracy",
-        bounds=SHARE,
-        more_is_better=True,
-    ),
+    _score("twin_accuracy", "the twin's accuracy, or its R² in regression", label="twin's accuracy"),
     Column("twin_step_s", "the twin's step_s, s", label="twin's time of a step", unit="s"),
 )
 """Overhead against the twin on the same seed; empty unless both have completed."""
@@ -586,25 +517,11 @@ OF_POINTS = (
 """Behind them follow means over completed seeds, each with ``_low`` and ``_high`` by Student's t at 95 %, and
 the sample standard deviation ``_sd``."""
 DERIVED = (
-    Column("r2", "the column accuracy in regression", label="R²", bounds=(-math.inf, 1.0), more_is_better=True),
-    Column(
-        "twin_r2", "the same of twin_accuracy", label="twin's R²", bounds=(-math.inf, 1.0), more_is_better=True
-    ),
-    Column("best_r2", "the same of best_accuracy", label="best R²", bounds=(-math.inf, 1.0), more_is_better=True),
-    Column(
-        "last5_r2",
-        "the same of last5_accuracy",
-        label="R² of the last 5 evaluations",
-        bounds=(-math.inf, 1.0),
-        more_is_better=True,
-    ),
-    Column(
-        "removed_share",
-        "byzantine_removed as a share of byzantine",
-        label="Byzantine removed",
-        bounds=SHARE,
-        more_is_better=True,
-    ),
+    _r2("r2", "the column accuracy in regression", label="R²"),
+    _r2("twin_r2", "the same of twin_accuracy", label="twin's R²"),
+    _r2("best_r2", "the same of best_accuracy", label="best R²"),
+    _r2("last5_r2", "the same of last5_accuracy", label="R² of the last 5 evaluations"),
+    _score("removed_share", "byzantine_removed as a share of byzantine", label="Byzantine removed"),
     Column("honest_removed", "honest_banned and honest_unseated together", label="honest peers removed"),
 )
 """Shown, but not stored: :func:`~simdfl.results.sweeps.estimates.counted` adds them."""

@@ -1,6 +1,10 @@
 """The columns of a run's tables, such as ``steps`` and ``peers``."""
 
+from functools import partial
+
 from simdfl.results.metrics.column_record import Column
+
+_optional = partial(Column, may_be_empty=True)
 
 # ---- groups that several tables share, or that are shown together
 
@@ -19,28 +23,25 @@ OF_UPDATES = (
     ),
 )
 OF_DISCLOSURE = (
-    Column(
+    _optional(
         "disclosed_share",
         "share of a peer's distinct private samples, or for a run of all honest peers', that validators or "
         "voters were sent, 0 to 1; empty unless verified trains on private data",
-        may_be_empty=True,
     ),
-    Column("disclosed_to_byzantine_share", "the same, counting only Byzantine recipients", may_be_empty=True),
+    _optional("disclosed_to_byzantine_share", "the same, counting only Byzantine recipients"),
 )
 OF_COSTS = (
-    Column(
+    _optional(
         "sent_bytes",
         "bytes that an honest peer has sent, or downloaded as in honest_served_bytes, by finished_s, set-up "
         "included; mean over the peers that never turn Byzantine; empty, like the next two, in live runs and in "
         "folders that do not record it",
         dtype="float64",
-        may_be_empty=True,
     ),
-    Column(
+    _optional(
         "busy_s",
         "time for which such a peer's device has worked by finished_s, set-up included; mean, s",
         dtype="float64",
-        may_be_empty=True,
     ),
     Column(
         "gas",
@@ -63,45 +64,40 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column(
             "finished_s", "simulated time at which the last honest peer had, unless a server had left it out, s"
         ),
-        Column(
+        _optional(
             "accuracy",
             "share of test samples classified correctly, 0 to 1; in gossip the mean over the evaluated honest "
             "peers, of whom 16 are drawn if there are more; with personal models the clients' mean on their own "
             "distributions; empty where not evaluated; R² in regression",
             dtype="float64",
-            may_be_empty=True,
         ),
         Column(
             "loss",
             "mean cross-entropy on the test samples, nats, of the same models; empty where not evaluated",
             dtype="float64",
         ),
-        Column(
+        _optional(
             "accuracy_worst",
             "least accuracy of an evaluated honest peer, 0 to 1; empty except in gossip and for personal models",
-            may_be_empty=True,
         ),
-        Column(
+        _optional(
             "consensus_distance",
             "mean over all honest peers of the squared distance of their parameters to their mean; empty except "
             "in gossip",
-            may_be_empty=True,
         ),
-        Column(
+        _optional(
             "attack_success",
             "share of the targeted test samples (triggered, or of the source class) that get the attacker's "
             "label, 0 to 1; empty where not evaluated, or without a targeted attack",
             dtype="float64",
-            may_be_empty=True,
         ),
-        Column(
+        _optional(
             "snapshot_s",
             "in gossip whose peers were ever over two steps apart, simulated time at which the evaluated ones "
             "had on average finished this step, s; empty elsewhere, and where not evaluated",
-            may_be_empty=True,
         ),
         *(
-            Column(f"snapshot_{name}", f"{name} of their models at snapshot_s", may_be_empty=True)
+            _optional(f"snapshot_{name}", f"{name} of their models at snapshot_s")
             for name in ("accuracy", "loss", "accuracy_worst", "attack_success")
         ),
         Column("removed", "peers banned or ejected so far"),
@@ -122,12 +118,11 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         ),
         Column("distinct_models", "different states among honest peers after the step; 1 unless they diverge"),
         *OF_UPDATES,
-        Column(
+        _optional(
             "epsilon",
             "ε of the most exposed honest peer up to this step, for the run's delta, dp_unit and dp_observer; "
             "empty where not evaluated, or without noise",
             dtype="float64",
-            may_be_empty=True,
         ),
         *OF_COSTS,
     ),
@@ -180,40 +175,31 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("balance_wei", "account balance at the end, wei"),
         *OF_UPDATES,
         *OF_DISCLOSURE,
-        Column(
+        _optional(
             "accuracy",
             "final accuracy on held-out data of its own distribution, 0 to 1; in gossip that of its own model; "
             "empty without such data, or if all peers share both data and model",
-            may_be_empty=True,
         ),
-        Column("test_samples", "test samples on which that accuracy rests", may_be_empty=True),
-        Column(
-            "epsilon",
-            "its ε, for the run's delta, dp_unit and dp_observer; empty if Byzantine, or without noise",
-            may_be_empty=True,
+        _optional("test_samples", "test samples on which that accuracy rests"),
+        _optional(
+            "epsilon", "its ε, for the run's delta, dp_unit and dp_observer; empty if Byzantine, or without noise"
         ),
     ),
     "classes": (
         Column("label", "number of a class; the table is empty for texts, and where the targets are no classes"),
         Column("name", "what the data call that class"),
-        Column("test_samples", "test samples of that class", may_be_empty=True),
-        Column(
+        _optional("test_samples", "test samples of that class"),
+        _optional(
             "recall",
             "share of these that the final model classifies correctly; in gossip, like the next three, the mean "
             "over the evaluated peers",
-            may_be_empty=True,
         ),
-        Column(
+        _optional(
             "precision",
             "share of the samples assigned to that class that belong to it; empty if none is assigned",
-            may_be_empty=True,
         ),
-        Column("f1", "harmonic mean of recall and precision", may_be_empty=True),
-        Column(
-            "auc",
-            "area under the ROC curve of that class against the rest, by its softmax probability",
-            may_be_empty=True,
-        ),
+        _optional("f1", "harmonic mean of recall and precision"),
+        _optional("auc", "area under the ROC curve of that class against the rest, by its softmax probability"),
     ),
     "partition": (
         Column("peer", "index of the peer; the table is empty where all peers train on all samples"),
@@ -224,31 +210,24 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
     "gradients": (
         Column("step", "training step"),
         Column("peer", "who sent the gradient"),
-        Column(
-            "relative_length",
-            "its norm over the median norm of the step's gradients; empty if that is 0",
-            may_be_empty=True,
-        ),
-        Column(
+        _optional("relative_length", "its norm over the median norm of the step's gradients; empty if that is 0"),
+        _optional(
             "cosine",
             "cosine of the angle between it and the median of the step's gradients, taken entry by entry: 1 with"
             " the others, -1 against them; by some 2,000 entries, evenly spread; empty for a gradient of zeros",
-            may_be_empty=True,
         ),
     ),
     "aggregation": (
         Column("step", "training step in which the update was aggregated"),
         Column("peer", "whose update the aggregator had"),
-        Column(
+        _optional(
             "weight",
             "its coefficient in the aggregate, averaged over coordinates and aggregators; the mean of m updates "
             "gives each 1/m",
-            may_be_empty=True,
         ),
-        Column(
+        _optional(
             "dropped",
             "share of its coordinates whose coefficient is 0, averaged over aggregators: 1 if it was left out",
-            may_be_empty=True,
         ),
         Column("poisoned", "whether an attack has replaced the peer's honest update"),
     ),
@@ -337,7 +316,7 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
     ),
     "traffic": (
         Column("traffic", "class of bytes: gradient, control, beacon, chain"),
-        Column("sent_bytes", "bytes sent by all peers", may_be_empty=True),
+        _optional("sent_bytes", "bytes sent by all peers"),
         Column("received_bytes", "bytes received by all peers"),
     ),
     "topology": (
@@ -369,7 +348,7 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("contract", "the contract that it calls"),
         Column("function", "the function"),
         Column("reason", "why it reverted; empty if it did not"),
-        Column("gas", "its gas; like the next, only in the transaction's first row", may_be_empty=True),
+        _optional("gas", "its gas; like the next, only in the transaction's first row"),
         Column("fee_wei", "its fee, wei"),
         Column("name", "the event; empty if there is none"),
         Column("fields", "the event's fields as JSON, with bytes in hexadecimal"),
@@ -385,10 +364,8 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("target", "the peer that receives on it, or -1 for an uplink"),
         Column("capacity_bps", "its bandwidth, averaged over the run, bit/s; infinite where none is given"),
         Column("bytes", "bytes that it carried, lost packets included"),
-        Column(
-            "utilisation",
-            "those bytes over what it could have carried in the run, 0 to 1; empty if unlimited",
-            may_be_empty=True,
+        _optional(
+            "utilisation", "those bytes over what it could have carried in the run, 0 to 1; empty if unlimited"
         ),
         Column(
             "limiting_s", "time for which it was the bottleneck of bulk transfers, summed over connections, s"

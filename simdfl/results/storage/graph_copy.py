@@ -33,5 +33,4 @@ def with_graph_as_file(scenario: Scenario) -> Scenario:
     content = json.dumps(node_link).encode()
     found = Found(NAME, NAME, Path(NAME), hashlib.sha256(content).hexdigest(), len(content), content)
     file = renamed(NamedFile(found), files_in(scenario.model_dump()))
-    topology = section.model_copy(update={"name": "from_file", "params": {"path": file}})
-    return scenario.model_copy(update={"topology": topology})
+    return scenario.with_value("topology.name", "from_file").with_value("topology.params", {"path": file})

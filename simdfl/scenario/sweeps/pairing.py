@@ -61,7 +61,7 @@ def _should_pair(scenario: Scenario) -> bool:
 
 
 def _with_key(scenario: Scenario) -> Scenario:
-    return scenario.model_copy(update={"beacon": scenario.beacon.model_copy(update={"paired": True})})
+    return scenario.with_value("beacon.paired", True)
 
 
 def _attack_names(scenario: Scenario) -> Iterator[str]:

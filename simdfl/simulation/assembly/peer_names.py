@@ -58,8 +58,9 @@ def with_users_at_their_peers(scenario: Scenario, dataset: Dataset, names: Seque
         return scenario
     if order == list(range(len(order))):
         return scenario
-    partition = chosen.model_copy(update={"params": {**chosen.params, "order": order}})
-    return scenario.model_copy(update={"learning": learning.model_copy(update={"partition": partition})})
+    return scenario.with_value(
+        "learning.partition", chosen.with_value("params", {**chosen.params, "order": order})
+    )
 
 
 def _are_numbers(names: Sequence[str], *firsts: int) -> bool:

@@ -62,10 +62,7 @@ def _with_room_in_float16(scenario: Scenario, training: Training) -> Scenario:
     if not LARGEST_HALF < HEADROOM * peak < np.inf:
         return scenario
     scale = 2.0 ** -math.ceil(math.log2(HEADROOM * peak / LARGEST_HALF))
-    learning = scenario.learning.model_copy(
-        update={"compression": section.model_copy(update={"params": {"scale": scale}})}
-    )
-    return scenario.model_copy(update={"learning": learning})
+    return scenario.with_value("learning.compression.params", {"scale": scale})
 
 
 def make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> Training:

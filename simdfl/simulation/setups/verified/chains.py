@@ -140,7 +140,7 @@ def _fewer_peers(scenario: Scenario) -> str:
     """Return the words for the number of peers up to which all transactions have enough gas."""
 
     def most_gas(n: int) -> int:
-        smaller = scenario.model_copy(update={"peers": scenario.peers.model_copy(update={"count": n})})
+        smaller = scenario.with_value("peers.count", n)
         try:
             proof_gas, recovery_gas = sharing_gas(smaller)
         except UserError:  # too few for the scenario's other settings

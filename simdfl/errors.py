@@ -111,6 +111,15 @@ def cannot_write(place: object, error: Exception) -> UserError:
     )
 
 
+@contextmanager
+def writing_to(place: object, kind: type[UserError] = UserError, cure: str = "choose another") -> Iterator[None]:
+    """Tell a block's failure to write to a place that the user has chosen as an error of this `kind`."""
+    try:
+        yield
+    except OSError as error:
+        raise kind(f"{place}: cannot be written ({error.strerror}); {cure}") from error
+
+
 def place_of(function: Any) -> str:
     """Return a function's name and, if it is written in Python, the line where it begins."""
     while isinstance(function, partial):

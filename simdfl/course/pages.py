@@ -6,7 +6,7 @@ from pathlib import Path
 
 import jinja2
 
-from simdfl.errors import UserError
+from simdfl.errors import writing_to
 from simdfl.support.folders import write_whole
 
 
@@ -27,11 +27,9 @@ def write_folder(folder: Path, files: Mapping[str, bytes]) -> None:
     UserError
         If it cannot be written.
     """
-    try:
+    with writing_to(folder, cure="choose another folder"):
         folder.mkdir(parents=True, exist_ok=True)
         tempfile.TemporaryFile(dir=folder).close()
         for name, content in files.items():
             (folder / name).parent.mkdir(exist_ok=True)
             write_whole(folder / name, content)
-    except OSError as error:
-        raise UserError(f"{folder}: cannot be written ({error.strerror}); choose another folder") from error

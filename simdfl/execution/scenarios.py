@@ -82,14 +82,18 @@ def run_scenarios(
         with concerning(name):
             check_peers(scenario)
     prepare(scenarios.values(), inherited)
-    with _progress(console, scenarios) as show:
+    with _progress(console, scenarios) as progress, _interruptible() as check:
+
+        def show(*news: Any) -> None:
+            check()  # for an interrupt that a library has swallowed
+            progress(*news)
+
         if is_owned_here() or (len(scenarios) == 1 and simdfl.SETTINGS_HOLD and not has_one_owner()):
             return {
                 name: _run_here(name, scenario, checkpoints, show, None if index else on_evaluation)
                 for index, (name, scenario) in enumerate(scenarios.items())
             }
-        with _interruptible() as check:
-            return _run_in_workers(scenarios, checkpoints, _checking(check, show), on_evaluation)
+        return _run_in_workers(scenarios, checkpoints, show, on_evaluation)
 
 
 def prepare(scenarios: Collection[Scenario], inherited: Collection[str] = ()) -> None:
@@ -110,18 +114,8 @@ def prepare(scenarios: Collection[Scenario], inherited: Collection[str] = ()) ->
 def _run_here(
     name: str, scenario: Scenario, checkpoints: Checkpoints | None, show: Show, callback: Callback | None = None
 ) -> RunResult:
-    with _interruptible() as check, asking_here(callback) as ask, bounded_programs(MOST_IN_USERS_PROCESS):
-        return _run_one(name, scenario, checkpoints, _checking(check, show), ask)
-
-
-def _checking(check: Callable[[], None], show: Show) -> Show:
-    """Return what shows progress, after it has looked for an interrupt that was swallowed."""
-
-    def report(*news: Any) -> None:
-        check()
-        show(*news)
-
-    return report
+    with asking_here(callback) as ask, bounded_programs(MOST_IN_USERS_PROCESS):
+        return _run_one(name, scenario, checkpoints, show, ask)
 
 
 @COPIES.during_run()

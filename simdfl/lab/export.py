@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
-from simdfl.errors import UserError, unknown_name
+from simdfl.errors import UserError, unknown_name, writing_to
 from simdfl.execution.jobs import run_jobs
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.page import Page
@@ -102,10 +102,8 @@ def export_page(
     UserError
         If a run fails, or the file cannot be written.
     """
-    try:
+    with writing_to(f"--export {file}", cure="choose another name"):
         [size_bytes] = write_pages({file: (lesson, list(dict.fromkeys(runs)))}, console)
-    except OSError as error:
-        raise UserError(f"--export {file}: cannot be written ({error.strerror}); choose another name") from error
     return size_bytes
 
 

@@ -6,6 +6,7 @@ from simdfl.lab.settings import Settings
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import PeerTurn
 from simdfl.simulation import build
+from simdfl.simulation.assembly.turns import ByzantineMajority
 
 
 def scenario_to_run(settings: Settings) -> Scenario:
@@ -29,11 +30,7 @@ def scenario_to_run(settings: Settings) -> Scenario:
 
 
 def plain_refusal(error: UserError) -> str:
-    """Return a refusal in the lessons' words, if it is that of a turn.
-
-    >>> plain_refusal(UserError("turns.0: 4 Byzantine peers of 8, of whom 1 validate, could steer the job"))
-    'turns: liars could then steer the whole job; choose fewer liars, or a step when some are out'
-    """
-    if str(error).startswith("turns.") and "could steer" in str(error):
+    """Return a refusal in the lessons' words, if it is that of a turn."""
+    if isinstance(error, ByzantineMajority):
         return "turns: liars could then steer the whole job; choose fewer liars, or a step when some are out"
     return str(error)

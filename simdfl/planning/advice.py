@@ -10,7 +10,13 @@ from simdfl.planning.goal import Goal
 from simdfl.results.sheet import Sheet
 from simdfl.results.text.guarantee import GAPS
 from simdfl.scenario.applicability import needs_evidence
-from simdfl.support.formatting import format_duration, listed, number, percent
+from simdfl.support.formatting import (
+    fine_percent,
+    format_duration,
+    listed,
+    number,
+    percent,
+)
 from simdfl.units import format_wei
 
 USUAL_GAIN_ETH = 1.0
@@ -78,7 +84,7 @@ class Advice:
             demand = "is as safe as this job can be" if safest.odds.escape else certain
             limits[demand] = lambda one: one.risk == safest.risk
         if (escape := goal.escape) is not None:
-            demand = f"lets at most {_risk(escape)} of invalid gradients escape"
+            demand = f"lets at most {fine_percent(escape)} of invalid gradients escape"
             limits[demand] = lambda one: one.odds.escape <= escape
         if (gain_eth := goal.gain_eth) is not None:
             stake = format_wei(self.job.scenario.contracts.deposit_wei)
@@ -130,7 +136,7 @@ class Advice:
             "–" if one.design.is_trusted else _amount(one.stalled_round_s),
             _amount(self.hours(one)),
             _amount(self.cost(one) if self.goal.has_prices else one.fees_eth),
-            _risk(one.odds.escape),
+            fine_percent(one.odds.escape),
             "–" if math.isinf(stake_eth) else number(stake_eth) if stake_eth else "any",
         )
 
@@ -182,13 +188,13 @@ class Advice:
     def _alternative(self, faster: Sequence[Estimate]) -> Iterator[str]:
         """Name the safest of some faster designs."""
         for one in faster[:1]:
-            risk = _risk(one.odds.escape)
+            risk = fine_percent(one.odds.escape)
             yield f"If {risk} of invalid gradients may escape, {one.design.name} {self._price(one)}."
 
     def _why_unsafe(self, safest: Estimate) -> str:
         """Return why invalid gradients escape even the safest design, and what would help."""
         why = f", as {GAPS[safest.gap]}" if safest.gap in GAPS else ""
-        said = f"It lets {_risk(safest.odds.escape)} of invalid gradients escape{why}."
+        said = f"It lets {fine_percent(safest.odds.escape)} of invalid gradients escape{why}."
         if needs_evidence(self.job.scenario):
             return f"{said} Checkers would be safer, but need public data and equal bits on all devices."
         stated = [key for name in (*OF_LEVEL, "rollback_steps") if self.job.states(key := f"protocol.{name}")]
@@ -230,7 +236,3 @@ def _duration(seconds: float) -> str:
 
 def _amount(value: float) -> str:
     return "∞" if math.isinf(value) else number(value)
-
-
-def _risk(probability: float) -> str:
-    return f"{100 * probability:.3g} %"

@@ -21,6 +21,7 @@ from simdfl.scenario.parsing.overrides import AFTER_ALL_LINES, apply, flatten
 from simdfl.scenario.rates import rounds_factor
 from simdfl.scenario.twin import PROTOCOL as TRUSTED
 from simdfl.scenario.verification import VALIDATORS
+from simdfl.support.formatting import count_of
 from simdfl.support.trees import value_at
 from simdfl.units import ETHER
 
@@ -89,8 +90,8 @@ class Design:
     @property
     def name(self) -> str:
         """Its choices in words."""
-        verifiers = [_counted(self.checkers, "checker"), _counted(self.validators, "validator")]
-        who = ["trusted"] if self.is_trusted else verifiers
+        verifiers = {"checker": self.checkers, "validator": self.validators}
+        who = ["trusted"] if self.is_trusted else [count_of(n, noun) for noun, n in verifiers.items() if n]
         partitioned = "partitioned" if self.exchange == "partitioned" else ""
         return ", ".join(filter(None, [*who, self.compression, partitioned, "overlap" * self.overlap]))
 
@@ -103,10 +104,6 @@ class Design:
 
 def _odds(escape: Fraction) -> Odds:
     return Odds(float(escape), float(1 - escape))
-
-
-def _counted(count: int, noun: str) -> str:
-    return f"{count} {noun}{'s' * (count > 1)}" if count else ""
 
 
 class Job:

@@ -10,6 +10,7 @@ from simdfl.planning.designs import Changes, Design, Job, Odds
 from simdfl.planning.goal import Goal
 from simdfl.results.metrics.overhead import MOSTLY
 from simdfl.scenario import Scenario
+from simdfl.scenario.rates import LOCAL, OUTER
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import RunResult
 from simdfl.units import ETHER
@@ -18,7 +19,6 @@ CALM = "calm"
 TRIAL_STEPS = {CALM: 4, "flood": 4, "sabotage": 4, "pump": 11}
 """The trials of a design in their order: without attackers, and under the strongest strategies of ``staller``.
 A trial's first step is not measured, and a cycle of ``pump`` has ten."""
-SCHEDULES = ("learning.optimiser.schedule", "learning.local_steps.optimiser.schedule")
 PARTS = {"compute_s": "Computing", "traffic_s": "Sending", "chain_s": "Waiting for blocks"}
 HOUR_S = 3600
 HANDICAP = 0.01
@@ -46,7 +46,8 @@ def trial_scenario(job: Job, design: Design, changes: Changes, trial: str) -> Sc
         "baselines": {},
         "beacon.group": "ideal",  # the same bytes and durations, quickly computed
         "output.audit": False,
-        **{f"{key}.name": "constant" for key in SCHEDULES if job.states(key)},  # a warm-up would not fit
+        # A warm-up would not fit.
+        **{f"{key}.schedule.name": "constant" for key in (OUTER, LOCAL) if job.states(f"{key}.schedule")},
     }
     scenario = job.scenario_with({**changes, **shortened})
     return unverified_twin(scenario) if design.is_trusted else scenario

@@ -8,6 +8,7 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
 from simdfl.results.report.drawing import BLUE, MUTED, PALETTE, PNG_DPI, WAITING, report_style
+from simdfl.support.formatting import fine_percent
 
 WIDTH_INCHES, ROW_INCHES, FRAME_INCHES = 7.5, 0.42, 1.1
 
@@ -33,7 +34,7 @@ def draw_designs(designs: pd.DataFrame, axes: Axes | None = None) -> Axes:
                 axes.barh(places[rows], designs["hours"][rows], 0.7, color=colour, hatch=hatch, label=label)
         for place, hours in zip(places[~ends], designs["hours"][~ends]):
             axes.text(hours, place, " attackers can stop it", va="center")
-        risks = (f"{100 * escape:.3g} % escape" for escape in designs["escape_probability"])
+        risks = (f"{fine_percent(escape)} escape" for escape in designs["escape_probability"])
         axes.set_yticks(places, [f"{name}\n{risk}" for name, risk in zip(designs["design"], risks)], fontsize=8)
         axes.invert_yaxis()
         axes.grid(axis="y", visible=False)

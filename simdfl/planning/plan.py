@@ -13,7 +13,7 @@ import pandas as pd
 from simdfl.errors import WrongPlace, cannot_write
 from simdfl.execution.jobs import job_series
 from simdfl.execution.result_cache import ResultCache
-from simdfl.execution.sweep import KILLED, failure, run_one
+from simdfl.execution.sweep import killed, run_one
 from simdfl.inputs.named_files import NamedFile, map_texts
 from simdfl.learning.datasets import download_dataset
 from simdfl.planning.advice import Advice
@@ -24,7 +24,6 @@ from simdfl.planning.search import Search
 from simdfl.results.storage.spreadsheets import csv_bytes
 from simdfl.results.text.html import render
 from simdfl.results.text.summary import print_sheet, screen_text
-from simdfl.scenario import Scenario
 from simdfl.scenario.load import SCHEMA_LINE
 from simdfl.scenario.parsing.yaml_text import dump
 from simdfl.scenario.private_data import has_private_data
@@ -125,7 +124,7 @@ def make_plan(job: Job, goal: Goal, folder: Path | None, workers: int | None, co
     work = partial(run_one, is_private=has_private_data([job.scenario]), more=gas_price)
     with (
         ResultCache(None if folder is None else folder / TRIALS) as kept,
-        job_series(work, title="trials", kept=kept, console=console, workers=workers, lost=_killed) as simulate,
+        job_series(work, title="trials", kept=kept, console=console, workers=workers, lost=killed) as simulate,
     ):
         search = Search(job, goal, simulate)
         advice = Advice(job, goal, search.front())
@@ -137,10 +136,6 @@ def make_plan(job: Job, goal: Goal, folder: Path | None, workers: int | None, co
     if folder is not None:
         _write(plan, folder)
     return plan
-
-
-def _killed(scenario: Scenario) -> dict[str, Any]:
-    return failure(scenario.protocol.name, KILLED)
 
 
 def _check_folder(folder: Path) -> None:

@@ -33,6 +33,7 @@ class Search:
         self._job, self._goal, self._simulate = job, goal, simulate
         self.candidates: dict[Design, Changes] = job.designs(goal)
         self._done: dict[Design, dict[str, Done]] = {design: {} for design in self.candidates}
+        self._measured: dict[Design, Estimate] = {}
 
     def front(self) -> list[Estimate]:
         """Return the designs that no other beats, with all their trials, the best trusted one among them.
@@ -64,15 +65,16 @@ class Search:
         results = self._simulate({digests[design]: scenario for design, scenario in scenarios.items()})
         for design, trial in trials.items():
             self._done[design][trial] = results[digests[design]]
+            self._measured[design] = estimate(design, self._done[design])
 
     def estimates(self) -> list[Estimate]:
         """Return each candidate's figures, or lower bounds on them."""
-        measured = {design: estimate(design, trials) for design, trials in self._done.items() if trials}
+        measured = {design: self._measured[design] for design in self.candidates if design in self._measured}
         return [self._bounded(design, measured) for design in self.candidates]
 
     def _next_trial(self, design: Design) -> str | None:
         done = self._done[design]
-        if CALM in done and estimate(design, done).failure:
+        if CALM in done and self._measured[design].failure:
             return None
         return next((trial for trial in trials_of(design) if trial not in done), None)
 

@@ -51,3 +51,30 @@ def listed(items: Iterable[object], most: int | None = None, last: str = "and") 
     if most is not None and len(names) > most:
         names[most:] = [f"{len(names) - most} more"]
     return f" {last} ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+
+
+def fine_percent(share: float) -> str:
+    """Return a share as per cent with three significant digits, so that a small risk does not show as none.
+
+    >>> fine_percent(0.000123), fine_percent(1)
+    ('0.0123 %', '100 %')
+    """
+    return f"{100 * share:.3g} %"
+
+
+def count_of(count: int, noun: str) -> str:
+    """Return a number of things whose plural ends in s.
+
+    >>> count_of(0, "peer"), count_of(1, "peer"), count_of(2000, "invalid gradient")
+    ('0 peers', '1 peer', '2,000 invalid gradients')
+    """
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def capitalised(text: str) -> str:
+    """Return a sentence with its first letter in upper case.
+
+    >>> capitalised("peer 4 agrees.")
+    'Peer 4 agrees.'
+    """
+    return text[:1].upper() + text[1:]

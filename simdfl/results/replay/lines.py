@@ -70,6 +70,26 @@ class About:
     others_harm: Mapping[str, Mapping[str, Mapping[int, float]]] = field(default_factory=dict)
     """By column of :data:`HARM`, what ``others`` is for the accuracy."""
 
+    @classmethod
+    def of(
+        cls, name: str, protocol: str, setting: Row, peers: Sequence[Row], topology: Sequence[Row], **more: Any
+    ) -> About:
+        """Describe a run by the ``setting`` of its provenance, and by the rows of two of its tables."""
+        return cls(
+            name,
+            protocol,
+            setting["rule"],
+            setting["steps"],
+            peers,
+            links=[[row["peer"], row["neighbour"]] for row in topology],
+            local_steps=setting["local_steps"],
+            local_epochs=setting.get("local_epochs", 0),
+            latency_s=mean_latency_s(topology),
+            one_way=one_way_links(topology),
+            stored_traits=setting.get("traits"),
+            **more,
+        )
+
     @property
     def traits(self) -> Traits:
         """What is known of the protocol."""

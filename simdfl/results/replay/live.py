@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 
 from simdfl.chain.blockchain import Blockchain
 from simdfl.results.replay.calls import Block, told_blocks
-from simdfl.results.replay.lines import About, Lines, mean_latency_s, one_way_links
+from simdfl.results.replay.lines import About, Lines
 from simdfl.results.storage.collecting import setting_of
 from simdfl.scenario import Scenario
 from simdfl.simulation import RunResult, World, build
@@ -100,19 +100,7 @@ def about_world(world: World, title: str = "") -> About:
         }
         for peer, role in enumerate(roles(scenario))
     ]
-    links = topology_rows(world)
-    return About(
-        name=title or scenario.name,
-        protocol=scenario.protocol.name,
-        rule=setting["rule"],
-        steps=setting["steps"],
-        peers=peers,
-        links=[[row["peer"], row["neighbour"]] for row in links],
-        latency_s=mean_latency_s(links),
-        local_steps=setting["local_steps"],
-        local_epochs=setting.get("local_epochs", 0),
-        terms=None if world.job is None else world.job.terms,
-        is_anchored=world.chains is not None and world.chains.base is not None,
-        one_way=one_way_links(topology_rows(world)),
-        stored_traits=setting.get("traits"),
-    )
+    terms = None if world.job is None else world.job.terms
+    is_anchored = world.chains is not None and world.chains.base is not None
+    name, protocol = title or scenario.name, scenario.protocol.name
+    return About.of(name, protocol, setting, peers, topology_rows(world), terms=terms, is_anchored=is_anchored)

@@ -16,8 +16,8 @@ from simdfl.results.replay.sentences import (
 )
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
-from simdfl.results.replay.words import FEW, guilty_label, is_or_are, opened, peers_named
-from simdfl.support.formatting import listed
+from simdfl.results.replay.words import FEW, guilty_label, is_or_are, peers_named
+from simdfl.support.formatting import capitalised, listed
 from simdfl.units import format_wei
 
 
@@ -77,7 +77,7 @@ def _compute(step: Step, terms: Terms) -> str:
         )
     if step.is_closing:
         over = "This step has no training." if step.postponed_to else "Training is over."
-        return (f"{over} {opened(checks)}." if checks else over) + by_all
+        return (f"{over} {capitalised(checks)}." if checks else over) + by_all
     text = (
         f"{step.workers} peers each look at some examples and work out a proposal: how to "
         "change the model so that it gets more of them right."
@@ -123,7 +123,7 @@ def _beacon(step: Step, terms: Terms) -> str:
     if not step.output:
         return "The secret numbers are opened, but the draw is never finished."
     if step.withheld and terms.withheld != Withheld.TRUSTED:
-        silent = f"{opened(peers_named(step.withheld))} {is_or_are(step.withheld)} silent"
+        silent = f"{capitalised(peers_named(step.withheld))} {is_or_are(step.withheld)} silent"
         return f"It is time to open the secret numbers for the draw. {silent}."
     if terms.withheld == Withheld.TRUSTED:
         text = "A dealer whom all must trust makes the draw."
@@ -138,7 +138,7 @@ def _beacon(step: Step, terms: Terms) -> str:
 
 
 def _recover(step: Step, terms: Terms) -> str:
-    silent = opened(peers_named(step.withheld))
+    silent = capitalised(peers_named(step.withheld))
     if terms.withheld == Withheld.SKIP:
         return (
             f"{silent} kept silent, and the draw is made without that secret. So a silent peer can choose "

@@ -9,8 +9,8 @@ from contracts_model.terms import Terms, Withheld
 from simdfl.results.reasons import readable
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
-from simdfl.results.replay.words import FEW, guilty_label, is_or_are, opened, peers_named, raised, short
-from simdfl.support.formatting import listed
+from simdfl.results.replay.words import FEW, guilty_label, is_or_are, peers_named, raised, short
+from simdfl.support.formatting import capitalised, listed
 from simdfl.units import format_wei
 
 
@@ -39,7 +39,7 @@ def event_label(phase: str, step: Step) -> str:
         "update": "" if step.rolled_back_to is None else f"back to step {step.rolled_back_to}",
         "end": "the end",
     }
-    return opened("the job pauses" if phase in step.pauses else labels.get(phase, ""))
+    return capitalised("the job pauses" if phase in step.pauses else labels.get(phase, ""))
 
 
 def written(phase: str, step: Step) -> str:
@@ -99,7 +99,7 @@ def _compute(step: Step, terms: Terms) -> str:
         by_all = f" Each peer also checks up to {terms.checks} of step {step.number - 1}'s gradients."
     if step.is_closing:
         over = "This step has no training." if step.postponed_to else "Training is over."
-        return (f"{over} {opened(checks)}." if checks else over) + by_all
+        return (f"{over} {capitalised(checks)}." if checks else over) + by_all
     working = step.workers
     batches = f"that r{raised(step.number - 1)} = {short(step.beginning)} gives it."
     text = f"{working} peers compute gradients gᵢ, each on the batch {batches}"
@@ -115,7 +115,9 @@ def _compute(step: Step, terms: Terms) -> str:
 def void_checks(step: Step) -> str:
     """Return who was drawn as a validator and removed before it could validate, with a space in front."""
     gone = [validator for validator, _ in step.void]
-    return f" {opened(peers_named(gone))} would have had to check, but {is_or_are(gone)} out." if gone else ""
+    return (
+        f" {capitalised(peers_named(gone))} would have had to check, but {is_or_are(gone)} out." if gone else ""
+    )
 
 
 def _checks(step: Step) -> str:
@@ -151,7 +153,7 @@ def opinions(step: Step) -> str:
         if len(pairs) > FEW:
             text += f" {len(pairs)} others say that whom they checked was {verdict}."
         elif said:
-            text += f" {opened(listed(said))}."
+            text += f" {capitalised(listed(said))}."
     return text
 
 
@@ -190,7 +192,7 @@ def _beacon(step: Step, terms: Terms) -> str:
 
 
 def _recover(step: Step, terms: Terms) -> str:
-    silent, name = opened(peers_named(step.withheld)), f"r{raised(step.number)}"
+    silent, name = capitalised(peers_named(step.withheld)), f"r{raised(step.number)}"
     if terms.withheld == Withheld.SKIP:
         return f"{silent} kept silent, and {name} = {short(step.output)} is made without: silence was a choice."
     if not step.recovered and step.output:
@@ -234,7 +236,7 @@ def comings_and_goings(step: Step) -> str:
         (step.joined, "may take part from now on"),
         (step.left, "chose to leave"),
     )
-    return "".join(f" {opened(peers_named(peers))} {what}." for peers, what in news if peers)
+    return "".join(f" {capitalised(peers_named(peers))} {what}." for peers, what in news if peers)
 
 
 TELLERS = {

@@ -8,7 +8,7 @@ from simdfl.auditing.findings import Unusable
 from simdfl.auditing.published import open_published
 from simdfl.errors import UserError
 from simdfl.results.replay.calls import Block, read_blocks, told_blocks
-from simdfl.results.replay.lines import HARM, About, Lines, mean_latency_s, one_way_links
+from simdfl.results.replay.lines import HARM, About, Lines
 from simdfl.results.replay.own_chain import blocks_by_step
 from simdfl.results.replay.story import SETUP
 from simdfl.results.storage.folder_reader import main_run
@@ -70,22 +70,16 @@ class Recorded:
         tables = self.tables
         about = tables.about(self.run)
         others = {run: tables.rows(run, "steps") for run in tables.runs if with_others and run != self.run}
-        return About(
-            name=name,
-            protocol=about["protocol"],
-            rule=about["setting"]["rule"],
-            steps=about["setting"]["steps"],
-            peers=tables.rows(self.run, "peers"),
-            links=[[row["peer"], row["neighbour"]] for row in tables.rows(self.run, "topology")],
-            latency_s=mean_latency_s(tables.rows(self.run, "topology")),
-            local_steps=about["setting"]["local_steps"],
-            local_epochs=about["setting"].get("local_epochs", 0),
+        return About.of(
+            name,
+            about["protocol"],
+            about["setting"],
+            tables.rows(self.run, "peers"),
+            tables.rows(self.run, "topology"),
             terms=self.terms,
             is_anchored=self.is_anchored,
             others=_by_step(others, "accuracy"),
             others_harm={column: _by_step(others, column) for column in HARM},
-            one_way=one_way_links(tables.rows(self.run, "topology")),
-            stored_traits=about["setting"].get("traits"),
         )
 
     def lines(

@@ -3,7 +3,8 @@
 from contracts_model.court import HELD_BACK, Kind
 from simdfl.results.reasons import readable
 from simdfl.results.replay.story import Case, Removal, Step
-from simdfl.results.replay.words import is_or_are, opened, peers_named
+from simdfl.results.replay.words import is_or_are, peers_named
+from simdfl.support.formatting import capitalised
 from simdfl.units import format_wei
 
 CHARGES = {
@@ -46,9 +47,9 @@ def _summary(step: Step, removals: list[Removal]) -> str:
     if len(step.cases) > 1:
         parts.append(f"The court hears {len(step.cases)} cases.")
     if peers := sorted({removal.peer for removal in removals}):
-        parts.append(f"{opened(peers_named(peers))} {is_or_are(peers)} out{_losses(removals, len(peers))}.")
+        parts.append(f"{capitalised(peers_named(peers))} {is_or_are(peers)} out{_losses(removals, len(peers))}.")
     if fined := sorted({fine.peer for fine in step.fines}):
-        parts.append(f"{opened(peers_named(fined))} {is_or_are(fined)} fined.")
+        parts.append(f"{capitalised(peers_named(fined))} {is_or_are(fined)} fined.")
     return " ".join(parts)
 
 

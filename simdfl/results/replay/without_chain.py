@@ -6,7 +6,8 @@ from simdfl.plugins.protocols import Traits, known_traits
 from simdfl.results.replay.plain import accuracy_sentence
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
-from simdfl.results.replay.words import opened, peers_named
+from simdfl.results.replay.words import peers_named
+from simdfl.support.formatting import capitalised
 
 CLIPS = ("centered_clip", "centered_clip_momentum", "sequential_clip", "norm_clip")
 """Rules that shorten what is too long, and average."""
@@ -110,7 +111,7 @@ def _compute(step: Step) -> tuple[str, str]:
 def _silent(step: Step) -> str:
     """Return who sent nothing."""
     silent = [peer for peer in step.roster if peer not in step.sent]
-    return f" {opened(peers_named(silent))} sent nothing." if silent else ""
+    return f" {capitalised(peers_named(silent))} sent nothing." if silent else ""
 
 
 def _combined(traits: Traits, rule: str) -> str:

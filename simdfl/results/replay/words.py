@@ -206,12 +206,3 @@ def guilty_label(peers: Sequence[int]) -> str:
 def is_or_are(peers: Sequence[int]) -> str:
     """Return the verb that fits so many peers."""
     return "is" if len(peers) == 1 else "are"
-
-
-def opened(text: str) -> str:
-    """Return a sentence with its first letter in upper case.
-
-    >>> opened("peer 4 agrees.")
-    'Peer 4 agrees.'
-    """
-    return text[:1].upper() + text[1:]

@@ -7,7 +7,7 @@ import jinja2
 from markupsafe import Markup
 
 from simdfl import __version__
-from simdfl.errors import UserError, WrongPlace, unknown_name
+from simdfl.errors import UserError, WrongPlace, unknown_name, writing_to
 from simdfl.results.replay.source import Recorded
 from simdfl.results.storage.folder_reader import read_folder, reading
 from simdfl.results.storage.tables import RunTables
@@ -62,10 +62,8 @@ def write_page(folder: Path, page: Path, first: int = 0, last: int | None = None
         run = Recorded(open_run(folder), "", folder)
         other = find_beside(run, folder, beside) if beside else None
         text = make_page(run, other, first, last).encode()
-    try:
+    with writing_to(page, WrongPlace):
         write_whole(page, text)
-    except OSError as error:
-        raise WrongPlace(f"{page}: cannot be written ({error.strerror}); choose another") from error
     return len(text)
 
 

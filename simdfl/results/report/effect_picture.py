@@ -19,7 +19,7 @@ from simdfl.results.sweeps.effects import LEAST_R2, Effect
 from simdfl.results.sweeps.estimates import estimates, worst_of
 from simdfl.results.sweeps.facets import Layout, layout_of
 from simdfl.results.sweeps.point_labels import short_names
-from simdfl.support.formatting import number
+from simdfl.support.formatting import capitalised, number
 
 PANEL_INCHES, ROW_INCHES, CHARACTER_INCHES = 2.2, 0.21, 0.085
 LOGARITHMIC = 20.0
@@ -40,7 +40,7 @@ def effect_picture(design: Design, column: str, found: list[Effect]) -> Picture 
         caption += f" Each mean is the worst case over {' and '.join(axis.name for axis in layout.rest)}."
     low, high = (number(end) for end in seeds["value"].agg(["min", "max"]))
     alt = f"{measure.heading}, over {layout.across.name}: from {low} to {high}."
-    title = measure.name[0].upper() + measure.name[1:]
+    title = capitalised(measure.name)
     drawn = seeds.assign(value=seeds["value"].clip(lower=LEAST_R2))
     if (seeds["value"] < LEAST_R2).any():
         caption += f" Values below {LEAST_R2:g} are drawn there."

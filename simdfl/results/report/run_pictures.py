@@ -8,6 +8,7 @@ from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 from matplotlib.transforms import ScaledTranslation
 
+from simdfl.results.metrics.run_metrics import CLASSES
 from simdfl.results.report.breakdown_picture import breakdown_picture
 from simdfl.results.report.drawing import (
     BLUE,
@@ -29,9 +30,9 @@ from simdfl.results.report.weights_picture import weights_picture
 from simdfl.results.storage.tables import RunTables, each
 from simdfl.results.text.model_sheets import score, score_name
 from simdfl.results.text.twin_words import run_label
+from simdfl.support.formatting import capitalised, count_of
 from simdfl.units import format_bytes
 
-TRAFFIC = ("gradient", "control", "beacon", "chain")
 WORK = ("gradient", "validation", "court", "beacon", "hash", "aggregation", "projection", "verification")
 TIME = {"compute_s": "computing", "traffic_s": "sending", "chain_s": "chain", "waiting_s": "waiting"}
 """Parts of a step's time; together they are the step."""
@@ -60,8 +61,7 @@ def learning_picture(tables: RunTables) -> Picture:
         draw_steps(axes, tables, "attack_success")
     draw_steps(left, tables, "accuracy")
     draw_steps(timed, tables, "accuracy", over_time=True)
-    name = score_name(tables)
-    name = name[0].upper() + name[1:]
+    name = capitalised(score_name(tables))
     timed.set_title(f"{name} over time")
     draw_steps(right, tables, "loss")
     if len(steps) and steps["loss"].max() > 20.0 * max(steps["loss"].median(), 1e-9):
@@ -130,7 +130,7 @@ def cost_data(tables: RunTables) -> pd.DataFrame:
         figures, peers = tables.figures(run), tables.of(run, "peers")
         row: dict[str, Any] = {"run": run, "step_s": figures["step_s"] or 0.0}
         honest, steps = peers[~peers["byzantine"]], max(1, figures["steps"])
-        row |= {f"{name}_bytes": honest[f"sent_{name}_bytes"].mean() / steps for name in TRAFFIC}
+        row |= {f"{name}_bytes": honest[f"sent_{name}_bytes"].mean() / steps for name in CLASSES}
         row |= {f"{work}_work_s": honest[f"{work}_s"].mean() / steps for work in WORK}
         rows.append(row | {part: max(0.0, figures[part] or 0.0) for part in TIME})
     return pd.DataFrame(rows)
@@ -141,7 +141,7 @@ def overhead_picture(tables: RunTables) -> Picture:
     data = cost_data(tables)
     figure, (first, second, third) = canvas(3, height=1.9 + 0.42 * len(data), width=11.0)
     shown = data.assign(run=[run_label(tables, run) for run in data["run"]])
-    stack(first, shown, "run", {f"{name}_bytes": name for name in TRAFFIC}, 1e-3)
+    stack(first, shown, "run", {f"{name}_bytes": name for name in CLASSES}, 1e-3)
     stack(second, shown, "run", {f"{work}_work_s": work for work in WORK}, 1e3)
     stack(third, shown, "run", TIME)
     label(first, "Bytes sent", "kB per honest peer and step", "")
@@ -155,7 +155,7 @@ def overhead_picture(tables: RunTables) -> Picture:
     for axes in (second, third):
         axes.set_yticklabels([])
     said = "; ".join(
-        f"{row.run} sends {format_bytes(sum(getattr(row, f'{name}_bytes') for name in TRAFFIC))} and takes "
+        f"{row.run} sends {format_bytes(sum(getattr(row, f'{name}_bytes') for name in CLASSES))} and takes "
         f"{row.step_s:.3g} s"
         for row in each(shown)
     )
@@ -177,11 +177,11 @@ def bytes_picture(tables: RunTables) -> Picture:
     shown, which = _shown(peers)
     figure, panels = canvas(2, height=_peer_height(peers))
     for axes, way in zip(panels, ("sent", "received")):
-        stack(axes, shown, "peer", {f"{way}_{name}_bytes": name for name in TRAFFIC}, 1e-3 / done)
+        stack(axes, shown, "peer", {f"{way}_{name}_bytes": name for name in CLASSES}, 1e-3 / done)
         label(axes, f"Bytes {way}", "kB per step", "peer")
         _thin_peers(axes, len(shown))
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside lower center", ncols=4, frameon=False)
-    columns = [f"{way}_{name}_bytes" for way in ("sent", "received") for name in TRAFFIC]
+    columns = [f"{way}_{name}_bytes" for way in ("sent", "received") for name in CLASSES]
     total = peers[columns[:4]].sum(axis=1) / done
     return Picture(
         "bytes",
@@ -228,12 +228,7 @@ def gas_picture(tables: RunTables) -> Picture | None:
     figure, [axes] = canvas(1, height=1.2 + 0.26 * len(shown))
     names = shown["contract"] + "." + shown["function"]
     bars = axes.barh(names, shown["gas"] / 1e6, color=PALETTE[0], height=0.7)
-    axes.bar_label(
-        bars,
-        [f"{count:,} {'call' if count == 1 else 'calls'}" for count in shown["calls"]],
-        padding=4,
-        fontsize=9,
-    )
+    axes.bar_label(bars, [count_of(count, "call") for count in shown["calls"]], padding=4, fontsize=9)
     axes.invert_yaxis()
     axes.grid(axis="y", visible=False)
     axes.margins(x=0.12)

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from simdfl.errors import UserError, WrongPlace
+from simdfl.errors import UserError, WrongPlace, writing_to
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.run_overhead import until_target_sentence
 from simdfl.results.notices import sweep_notes
@@ -82,10 +82,8 @@ def write_report(folder: Path, page: Path) -> str:
             else:
                 pictures = [*answer_pictures(tables), *run_pictures(tables)]
                 text = render_run(tables, pictures, is_published(folder))
-        try:
+        with writing_to(page, WrongPlace):
             _write(page, text, pictures)
-        except OSError as error:
-            raise WrongPlace(f"{page}: cannot be written ({error.strerror}); choose another") from error
     return _unfinished(tables) if isinstance(tables, SweepTables) else ""
 
 

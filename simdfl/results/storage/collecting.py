@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import math
 import platform
 import sys
 from collections.abc import Mapping
@@ -40,6 +39,7 @@ from simdfl.scenario.private_data import (
     without_data_guards,
     without_quotations,
 )
+from simdfl.support.trees import finite_or_none
 
 if TYPE_CHECKING:
     from simdfl.simulation.recording.result import RunResult
@@ -118,7 +118,7 @@ def _figures(result: RunResult, scenario: Scenario) -> dict[str, Any]:
     figures = result.summary | run_figures(result)
     if (target := given_target(scenario.output)) and result.completed:
         figures |= reaching(result.steps, target)
-    return {key: _plain(value) for key, value in figures.items()}
+    return {key: finite_or_none(value) for key, value in figures.items()}
 
 
 def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) -> dict[str, Any]:
@@ -211,8 +211,3 @@ def setting_of(scenario: Scenario) -> dict[str, Any]:
         "chain": scenario.chain.profile,
         "beacon": f"{scenario.beacon.scheme} over {scenario.beacon.group}",
     }
-
-
-def _plain(value: Any) -> Any:
-    """Return a value for JSON, which knows no NaN: a run without any step has no time per step."""
-    return None if isinstance(value, float) and not math.isfinite(value) else value

@@ -3,7 +3,7 @@
 from typing import Any
 
 from simdfl.results.storage.tables import RunTables, short_name
-from simdfl.support.formatting import listed
+from simdfl.support.formatting import capitalised, listed
 
 MOST_NAMED = 3
 
@@ -43,7 +43,7 @@ def idle_sentence(tables: RunTables) -> str:
     names = listed((_described(group, groups, tables) for group in idle), most=MOST_NAMED)
     is_absent = is_attack_absent(tables, tables.main)
     consequence = ", so these results say nothing about robustness" if is_absent else ""
-    return f"{names[0].upper()}{names[1:]} never acted{consequence}."
+    return f"{capitalised(names)} never acted{consequence}."
 
 
 def acts_sentence(tables: RunTables) -> str:

@@ -20,7 +20,7 @@ from simdfl.results.text.model_sheets import score
 from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.run_sentences import dropped_sentence, rollback_sentence
-from simdfl.support.formatting import format_duration, listed
+from simdfl.support.formatting import count_of, format_duration, listed
 from simdfl.units import ETHER, format_bytes, format_wei
 
 CLEAN, HARMED = "clean", "harmed"
@@ -77,8 +77,7 @@ def _uncounted(tables: RunTables) -> str:
     if not is_attacked(tables):
         return "No peer has attacked it."
     if used := _poisoned_updates_used(tables):
-        updates = "update" if used == 1 else "updates"
-        return f"The model is not clean: the aggregator has given weight to {used:,} poisoned {updates}."
+        return f"The model is not clean: the aggregator has given weight to {count_of(used, 'poisoned update')}."
     if tables.figures(tables.main).get("byzantine_dropped_share") == 1:
         return "That is not known: every poisoned update was dropped, but the aggregates could be false."
     protocol = short_name(tables.about(tables.main)["protocol"])

@@ -3,7 +3,7 @@
 from simdfl.results.metrics.figure_columns import PROBABILISTIC
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.guarantee import guarantee_of
-from simdfl.support.formatting import NONE, format_duration, number, percent
+from simdfl.support.formatting import NONE, count_of, format_duration, number, percent
 from simdfl.units import format_bytes
 
 
@@ -14,7 +14,7 @@ def checks_sentence(tables: RunTables) -> str:
     if share is None:
         return ""
     checks = tables.settings(tables.main).get("protocol.checks")
-    sentence = f"Each gradient had {checks} {'checker' if checks == 1 else 'checkers'}." if checks else ""
+    sentence = f"Each gradient had {count_of(checks, 'checker')}." if checks else ""
     if guarantee_of(tables) != PROBABILISTIC:  # which opens with that share
         sentence += f" Honest peers recomputed {percent(share)} of the included gradients."
     if memory_bytes := figures.get("replay_memory_bytes"):

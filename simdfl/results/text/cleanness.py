@@ -4,6 +4,7 @@ from simdfl.results.metrics.figure_columns import OUTSIDE
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import is_attack_absent
 from simdfl.results.text.guarantee import guarantee_of
+from simdfl.support.formatting import count_of
 
 RUINED = ("exploded", "exploded_under_attack", "nothing_learned")
 """The codes of the notices that say that training has failed."""
@@ -40,7 +41,7 @@ def clean_sentence(tables: RunTables) -> str:
     if kept is None:
         return ""
     if kept:
-        return f"The model is not clean: it has {kept:,} invalid {'gradient' if kept == 1 else 'gradients'}."
+        return f"The model is not clean: it has {count_of(kept, 'invalid gradient')}."
     if why := reservation(tables):
         return f"The model has no invalid gradient, but {why}."
     if tables.settings(tables.main).get("learning.privacy.data") == "private":  # no audit could confirm it

@@ -11,7 +11,7 @@ from simdfl.results.sweeps.design import Design
 from simdfl.results.sweeps.effects import CLEAR, LARGE, SMALL, UNCLEAR, Effect, idle_names, is_additive, margin_of
 from simdfl.results.sweeps.estimates import has_one_seed
 from simdfl.scenario.sweeps.sweep_file import BASE, VARIANTS
-from simdfl.support.formatting import NONE, listed, number
+from simdfl.support.formatting import NONE, capitalised, listed, number
 
 MOST_CONDITIONS, MOST_SUBJECTS = 3, 5
 """How many of each get their numbers in the sentences of one answer."""
@@ -66,7 +66,7 @@ class Narrator:
     def _ranking(self, effect: Effect) -> str:
         """Return the subjects' means in the effect's setting from the best to the worst, and judge the best."""
         if len(effect.along) == 2:
-            return _capital(f"{self._fact(effect)}; this difference is {self._verdict(effect)}.")
+            return capitalised(f"{self._fact(effect)}; this difference is {self._verdict(effect)}.")
         ascending = self.column not in MORE_IS_BETTER
         means = pd.Series(effect.along).dropna().sort_values(ascending=ascending, kind="stable")
         named = {*means.index[: MOST_SUBJECTS - 2], effect.better, effect.worse, means.index[-1]}
@@ -80,7 +80,7 @@ class Narrator:
         if {effect.better, effect.worse} != {*best}:
             pair = listed(map(quoted, (effect.better, effect.worse)))
             gaps += f", and that between {pair} is {self._verdict(effect)}"
-        return _capital(f"{self._where(effect)}the {self._name} is {listed(values)}{between}{absent}; {gaps}.")
+        return capitalised(f"{self._where(effect)}the {self._name} is {listed(values)}{between}{absent}; {gaps}.")
 
     def _of_conditions(self) -> Iterator[str]:
         """Yield the widest effects, clear ones first, and name every other condition that reaches the margin."""
@@ -193,10 +193,6 @@ class Narrator:
 def quoted(name: object) -> str:
     """Return a subject's name, in quotes if its commas would run into those of a sentence."""
     return f'"{name}"' if "," in str(name) else str(name)
-
-
-def _capital(sentence: str) -> str:
-    return sentence[0].upper() + sentence[1:]
 
 
 def _with_unit(value: str, column: str) -> str:

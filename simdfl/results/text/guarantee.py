@@ -3,7 +3,7 @@
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.results.metrics.figure_columns import CERTAIN, NO_GUARANTEE, OUTSIDE, PROBABILISTIC
 from simdfl.results.storage.tables import RunTables
-from simdfl.support.formatting import percent
+from simdfl.support.formatting import count_of, fine_percent, percent
 
 GAPS = {
     "validators": "validators check only a sample",
@@ -38,8 +38,8 @@ def guarantee_sentence(tables: RunTables) -> str:
     if kind == OUTSIDE:
         key = " (contracts.assumed_byzantine)" if tables.traits(tables.main).has_stakes else ""
         return (
-            f"Guarantee: none, as the run is outside the threat model. It has {figures['byzantine']} Byzantine "
-            f"{'peer' if figures['byzantine'] == 1 else 'peers'}, and tolerates {tolerated}{key}."
+            "Guarantee: none, as the run is outside the threat model. It has "
+            f"{count_of(figures['byzantine'], 'Byzantine peer')}, and tolerates {tolerated}{key}."
         )
     bound = f"up to {tolerated} {'attacker' if tolerated == 1 else 'attackers'}"
     if kind == CERTAIN:
@@ -48,20 +48,15 @@ def guarantee_sentence(tables: RunTables) -> str:
         return ""
     share, escape = figures.get("recomputed_share"), figures["escape_probability"]
     checked = "a sample" if share is None else percent(share)
-    fate = "can stay in the model" if escape == 1 else f"escapes with a probability of at most {_risk(escape)}"
+    fate = (
+        "can stay in the model"
+        if escape == 1
+        else f"escapes with a probability of at most {fine_percent(escape)}"
+    )
     if figures["guarantee_gap"] == "no_rollbacks" and (found := figures["detection_probability"]):
         fate = f"is detected with probability {probability_text(found)}, but stays in the model"
     why = GAPS.get(figures["guarantee_gap"], "not all are checked")
     return f"Guarantee: {checked} of the gradients were checked. With {bound}, an invalid one {fate}, as {why}."
-
-
-def _risk(probability: float) -> str:
-    """Return a probability of an escape, which no rounding makes zero.
-
-    >>> _risk(5 / 19), _risk(0.00129), _risk(2.5e-21)
-    ('26.3 %', '0.129 %', '2.5e-19 %')
-    """
-    return f"{100 * probability:.3g} %"
 
 
 def probability_text(probability: float) -> str:

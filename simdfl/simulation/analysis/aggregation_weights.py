@@ -8,13 +8,11 @@ from simdfl.simulation.world import World
 
 def aggregation_rows(world: World) -> list[Row]:
     """Return a row for each update that an aggregator has weighed in a finished step."""
-    log, rows = world.observer.tally.weights, []
-    for step in sorted(world.observer.steps):
-        for peer, weight, dropped, is_poisoned in log.entries(step):
-            rows.append(
-                {"step": step, "peer": peer, "weight": weight, "dropped": dropped, "poisoned": is_poisoned}
-            )
-    return rows
+    return [
+        {"step": step, "peer": peer, "weight": weight, "dropped": dropped, "poisoned": is_poisoned}
+        for step in sorted(world.observer.steps)
+        for peer, weight, dropped, is_poisoned in world.observer.tally.weights.entries(step)
+    ]
 
 
 def dropped_figures(world: World, rows: list[Row]) -> Row:

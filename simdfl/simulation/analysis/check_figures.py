@@ -10,6 +10,7 @@ from simdfl.protocols.verified import VerifiedPeer
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.setups.verified.coverage import declared_probability, detection_probability
 from simdfl.simulation.world import World
+from simdfl.support.formatting import count_of
 
 
 def check_figures(world: World) -> Row:
@@ -91,7 +92,7 @@ def check_notices(world: World) -> Iterator[Notice]:
         )
     if spared := len(world.job.unchallenged):
         yield Notice(
-            f"checkers could not challenge {spared} mismatching {'gradient' if spared == 1 else 'gradients'}, as "
+            f"checkers could not challenge {count_of(spared, 'mismatching gradient')}, as "
             "an absent contributor's canary seed is not on chain; protocol.canary_permille: 0 closes this gap.",
             "unchallenged_gradients",
             "protocol.canary_permille",

@@ -1,6 +1,5 @@
 """Task-specific figures for a run's summary: initial loss, generated text and the loss's own metrics."""
 
-import math
 from typing import Any
 
 import numpy as np
@@ -11,6 +10,7 @@ from simdfl.learning.pretrained.generation import continue_prompts
 from simdfl.learning.pretrained.tokens import Subwords
 from simdfl.rng import Rng
 from simdfl.simulation.world import World
+from simdfl.support.trees import finite_or_none
 
 
 def quality_figures(world: World, params: np.ndarray) -> dict[str, Any]:
@@ -23,7 +23,7 @@ def quality_figures(world: World, params: np.ndarray) -> dict[str, Any]:
     training, engine = world.training, world.training.engine
     figures: dict[str, Any] = {}
     if engine.model.base_hashes or world.scenario.learning.initial_weights is not None:
-        figures["initial_loss"] = _finite(training.evaluate(training.genesis).loss)
+        figures["initial_loss"] = finite_or_none(training.evaluate(training.genesis).loss)
     if isinstance(engine.dataset, Text) and isinstance(engine.dataset.vocabulary, Subwords):
         model, rng = for_inference(engine.model, params, engine.dataset), Rng(world.scenario.seed)
         texts = continue_prompts(model, params, engine.dataset, rng.stream("generated-text"))
@@ -31,11 +31,9 @@ def quality_figures(world: World, params: np.ndarray) -> dict[str, Any]:
             {"prompt": prompt, "text": text} for prompt, text in zip(engine.dataset.prompts, texts)
         ]
     if not engine.model.objective.has_classes:
-        figures["metrics"] = {name: _finite(value) for name, value in engine.evaluate(params).metrics.items()}
+        figures["metrics"] = {
+            name: finite_or_none(value) for name, value in engine.evaluate(params).metrics.items()
+        }
     if (scale := engine.dataset.target_scale) is not None:
         figures["target_scale"] = {"mean": list(scale.mean), "deviation": list(scale.deviation)}
     return figures
-
-
-def _finite(value: float) -> float | None:
-    return value if math.isfinite(value) else None

@@ -175,12 +175,8 @@ def traffic_rows(world: World) -> list[Row]:
     """Return one row per traffic class: bytes that peers sent and received."""
     sent, received = world.network.bytes_by_class(), world.network.received_by_class()
     return [
-        {
-            "traffic": traffic.name.lower(),
-            "sent_bytes": int(sent[traffic.name.lower()].sum()),
-            "received_bytes": int(received[traffic.name.lower()].sum()),
-        }
-        for traffic in Traffic
+        {"traffic": name, "sent_bytes": int(sent[name].sum()), "received_bytes": int(received[name].sum())}
+        for name in (traffic.name.lower() for traffic in Traffic)
     ]
 
 

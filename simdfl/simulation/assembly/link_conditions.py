@@ -256,7 +256,7 @@ def _spell(config: SpellConfig, places: dict[str, list[int]], index: int) -> Spe
 
 
 def _members(group: list[str | int], places: dict[str, list[int]], where: str) -> list[int]:
-    n = sum(1 for _ in {peer for peers in places.values() for peer in peers})
+    n = len({peer for peers in places.values() for peer in peers})
     peers: list[int] = []
     for entry in group:
         if isinstance(entry, str):

@@ -17,7 +17,6 @@ from simdfl.scenario import Scenario
 from simdfl.scenario.rates import LOCAL, optimisers_of
 from simdfl.support.trees import value_at
 
-DROP_LAST = "learning.local_steps.drop_last"
 MOST_RATES = 200
 """Of a longer run, evenly spaced steps stand for all."""
 EARLY_SHARE = 0.97

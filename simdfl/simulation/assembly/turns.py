@@ -22,6 +22,10 @@ from simdfl.simulation.assembly.roles import attack_goal, make_attacker
 from simdfl.simulation.world import World
 
 
+class ByzantineMajority(UserError):
+    """After a turn, the Byzantine peers could steer the job."""
+
+
 class Leave(Fault):
     """Stop taking part, with notice where the protocol has contracts that can be told."""
 
@@ -102,7 +106,7 @@ def _check_majority(scenario: Scenario, byzantine: frozenset[int], changes: Sequ
         else:
             continue
         if not was_lying and weight * len(lying) >= len(present) - validators:
-            raise UserError(
+            raise ByzantineMajority(
                 f"turns.{change.index}: {len(lying)} Byzantine peers of {len(present)}, of whom {validators} "
                 "validate, could steer the job; leave this turn out, or use more peers"
             )

@@ -93,12 +93,11 @@ class Acts:
         acted = group.steps.intersection(begun)
         if group.narrowing is not None:
             acted |= {step for step in begun if link_factor_in(group.narrowing, step) != 1.0}
-        count = len(acted)
-        return min(count, self.last_step() + 1)
+        return min(len(acted), self.last_step() + 1)
 
     def figures(self) -> Row:
         """Return ``acts``, a row for each group, and the counts of the least active attack and fault."""
-        rows = [
+        rows: list[Row] = [
             {
                 "key": group.key,
                 "name": group.name,
@@ -108,8 +107,8 @@ class Acts:
             }
             for group in self._groups
         ]
-        attacks = [self._count(group) for group in self._groups if group.is_attack]
-        faults = [self._count(group) for group in self._groups if not group.is_attack]
+        attacks = [row["steps"] for row in rows if row["is_attack"]]
+        faults = [row["steps"] for row in rows if not row["is_attack"]]
         return {
             "acts": rows,
             "attack_steps": min(attacks, default=None),

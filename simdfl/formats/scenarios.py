@@ -41,6 +41,8 @@ def upgrade(settings: Settings) -> list[Notice]:
     differences : list of Notice
         A sentence for each setting that is not simulated as it was written.
     """
+    if not settings.keys() >= SECTIONS:
+        return []
     _add_hosts_and_edition(settings)
     differences = _from_old_keys(settings)
     _add_protocol_keys(settings)
@@ -50,7 +52,7 @@ def upgrade(settings: Settings) -> list[Notice]:
 
 def _from_old_keys(settings: Settings) -> list[Notice]:
     privacy = value_at(settings, ("learning", "privacy"))
-    if not (settings.keys() >= SECTIONS and isinstance(privacy, dict) and {"partition", "alpha"} <= set(privacy)):
+    if not (isinstance(privacy, dict) and {"partition", "alpha"} <= set(privacy)):
         return []
     if has_removed_keys(settings) and isinstance(settings["contracts"], dict):
         settings["contracts"].setdefault("short_deadlines", "lengthen")
@@ -72,7 +74,7 @@ def _add_protocol_keys(settings: Settings) -> None:
     """Let a file that was written out with every other key of ``protocol`` neither repeat steps nor overlap."""
     protocol = settings.get("protocol")
     others = frozen()["job"]["protocol"].keys() - {"spare_steps"}
-    if settings.keys() >= SECTIONS and isinstance(protocol, dict) and protocol.keys() >= others:
+    if isinstance(protocol, dict) and protocol.keys() >= others:
         protocol.setdefault("spare_steps", 0)
         protocol.setdefault("overlap", False)
 
@@ -80,11 +82,10 @@ def _add_protocol_keys(settings: Settings) -> None:
 def _add_hosts_and_edition(settings: Settings) -> None:
     """Let a file that was written out without ``network.host`` keep its ideal hosts and its former rollups."""
     network, chain = settings.get("network"), settings.get("chain")
-    is_written_out = settings.keys() >= SECTIONS and isinstance(network, dict) and network.keys() >= NETWORK_KEYS
-    if not is_written_out or "host" in settings["network"]:
+    if not (isinstance(network, dict) and network.keys() >= NETWORK_KEYS) or "host" in network:
         return
-    settings["network"]["host"] = {"name": "ideal", "rate_mbps": None, "exchange_ms": None}
-    if isinstance(server := settings["network"].get("server"), dict):
+    network["host"] = {"name": "ideal", "rate_mbps": None, "exchange_ms": None}
+    if isinstance(server := network.get("server"), dict):
         server.setdefault("host", None)
     if isinstance(chain, dict):
         has_rollup = ROLLUP.search(str([chain.get("profile"), settings.get("baselines")]))
@@ -94,7 +95,7 @@ def _add_hosts_and_edition(settings: Settings) -> None:
 def _free_former_defaults(settings: Settings) -> None:
     """Read as unstated what earlier releases wrote out as their defaults, where a stated value may be refused."""
     gossip = value_at(settings, ("protocol", "gossip"))
-    if not settings.keys() >= SECTIONS or value_at(gossip, ["order"]) in (None, "auto"):
+    if value_at(gossip, ["order"]) in (None, "auto"):
         return
     if gossip["order"] == "combine_and_adapt" and not _mixes_in_order(value_at(settings, ("protocol", "name"))):
         gossip["order"] = "auto"

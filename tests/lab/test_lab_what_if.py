@@ -7,7 +7,7 @@ import pytest
 from simdfl.errors import UserError
 from simdfl.lab.settings import Settings, Turn
 from simdfl.lab.views.observed import about
-from simdfl.lab.what_if import scenario_to_run
+from simdfl.lab.what_if import plain_refusal, scenario_to_run
 from simdfl.simulation import build
 
 THREE = Settings(liars=3, defence="check")
@@ -15,6 +15,14 @@ THREE = Settings(liars=3, defence="check")
 
 def with_turn(settings: Settings, step: int) -> Settings:
     return settings.model_copy(update={"turns": (Turn(peer=5, step=step, becomes="lies"),)})
+
+
+@pytest.mark.extended
+def test_only_the_refusal_of_a_majority_is_told_in_the_lessons_words() -> None:
+    with pytest.raises(UserError) as refused:
+        build(with_turn(THREE, 1).scenario())
+    assert plain_refusal(refused.value).startswith("turns: liars could then steer")
+    assert plain_refusal(UserError("turns.0: no such peer")) == "turns.0: no such peer"
 
 
 @pytest.mark.slow

@@ -93,3 +93,10 @@ def test_loading_imports_nothing_heavy():
     )
     command = [sys.executable, "-c", program, str(SCENARIOS / "byzantine_30pct.yaml"), *HEAVY]
     assert subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip() == "[]"
+
+
+def test_a_copy_with_a_value_differs_only_there_and_leaves_the_original() -> None:
+    original = Scenario(name="x", learning={"batch_size": 8})
+    changed = original.with_value("learning.optimiser.learning_rate", 0.5)
+    assert changed == Scenario(name="x", learning={"batch_size": 8, "optimiser": {"learning_rate": 0.5}})
+    assert original == Scenario(name="x", learning={"batch_size": 8})

@@ -3,7 +3,7 @@
 For an invalid gradient the audit uses the published bytes, after checking them against the on-chain commitment.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 import numpy as np
 
@@ -13,7 +13,7 @@ from contracts_model.merkle import merkle_path, verify_path
 from simdfl.aggregation.checked_sum import first_sketch
 from simdfl.auditing.facts import Facts
 from simdfl.auditing.judging import LIES, GradientStatus, Slot
-from simdfl.auditing.learning import Learning, State
+from simdfl.auditing.learning import Learning, Sent, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.records import Records
 from simdfl.auditing.replaying import Replaying
@@ -69,34 +69,40 @@ class Contributions:
         """Classify some contributors' gradients; return those (d,) whose values are known."""
         values = {}
         self.instead = {}
-        if self._replaying is None:
-            updates = self._learning.owed(state, self._facts, step, contributors)
-        else:
-            updates = self._replaying.owed(state, step, contributors)
-        for contributor, owed in updates.items():
-            kind, value = self._tell(state, step, contributor, owed)
+        for contributor, owed, before in self._owed(state, step, contributors):
+            kind, value = self._tell(state, step, contributor, owed, before)
             # With a tolerance, voters' results differ from the auditor's even if the contributor's match.
             self.known[step, contributor] = (
                 GradientStatus.GIVEN if self._learning.is_tolerant and kind is not GradientStatus.HIDDEN else kind
             )
             if value is not None:
                 values[contributor] = value
-            if self.known[step, contributor] in LIES and contributor not in self.instead:
-                self.instead[contributor] = self._learning.send(
-                    owed, self._left_out_before(step, contributor) or b""
-                )[1]
+            if self.known[step, contributor] in LIES:
+                self.instead.setdefault(contributor, owed.values)
         return values
 
+    def _owed(
+        self, state: State, step: int, contributors: Collection[int]
+    ) -> Iterator[tuple[int, Sent, bytes | None]]:
+        """Yield each contributor, its valid update, and the published residual in that; None if it is missing."""
+        if self._replaying is not None:
+            for contributor, sent in self._replaying.owed(state, step, contributors).items():
+                yield contributor, sent, b""
+            return
+        for contributor, update in self._learning.owed(state, self._facts, step, contributors).items():
+            before = self._left_out_before(step, contributor)
+            if before is not None:
+                self._follow(step, contributor, update)
+            yield contributor, self._learning.send(update, before or b""), before
+
     def _tell(
-        self, state: State, step: int, contributor: int, owed: np.ndarray
+        self, state: State, step: int, contributor: int, owed: Sent, before: bytes | None
     ) -> tuple[GradientStatus, np.ndarray | None]:
         """Return a gradient's class, and its values (d,) if they are known."""
-        before = self._left_out_before(step, contributor)
+        parts, value, left_out = owed
         if before is None:
-            self._honest[contributor] = step, self._learning.send(owed, b"")[2]
+            self._honest[contributor] = step, left_out
             return GradientStatus.HIDDEN, self._published_one(step, contributor)
-        self._follow(step, contributor, owed)
-        parts, value, left_out = self._learning.send(owed, before)
         if self._is_sent(step, contributor, parts, value):
             return GradientStatus.OWED, value
         canary_seed = self._canary_seed(step, contributor)
@@ -152,8 +158,6 @@ class Contributions:
 
     def _left_out_before(self, step: int, contributor: int) -> bytes | None:
         """Return the residual of the contributor's previous update, or None if it is unpublished."""
-        if self._replaying is not None:
-            return self._replaying.residuals[contributor]
         earlier = self._facts.posted_before(step, contributor) if self._has_remainders else None
         return b"" if earlier is None else self._left_out_by(earlier, contributor)
 

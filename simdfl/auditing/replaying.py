@@ -3,10 +3,8 @@
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 
-import numpy as np
-
 from simdfl.auditing.facts import Facts
-from simdfl.auditing.learning import Learning, State
+from simdfl.auditing.learning import Learning, Sent, State
 from simdfl.learning.engine.peer_state import Carried
 
 
@@ -17,20 +15,18 @@ class Replaying:
         self._facts, self._learning = facts, learning
         self._after: dict[int, Carried] = {}
         """By contributor, what its last replayed update has left."""
-        self.residuals: dict[int, bytes] = {}
-        """By contributor, the residual that enters that update."""
 
-    def owed(self, state: State, step: int, contributors: Collection[int]) -> dict[int, np.ndarray]:
-        """Return the valid updates (d,) of a step, uncompressed; those that they build on must be replayed."""
+    def owed(self, state: State, step: int, contributors: Collection[int]) -> dict[int, Sent]:
+        """Return the valid updates of a step as they are sent; those that they build on must be replayed."""
         continuing = [peer for peer in contributors if self._facts.posted_before(step, peer) is not None]
         before = dict.fromkeys(contributors, Carried()) | {peer: self._after[peer] for peer in continuing}
         moments = {peer: carried.moments for peer, carried in before.items()}
         updates = self._learning.request(state, self._facts, step, moments)
+        sent = {}
         for peer, update in updates.items():
-            self.residuals[peer] = before[peer].residual
-            _, _, residual = self._learning.send(update.value(), before[peer].residual)
-            self._after[peer] = Carried(residual, update.moments())
-        return {peer: update.value() for peer, update in updates.items()}
+            sent[peer] = self._learning.send(update.value(), before[peer].residual)
+            self._after[peer] = Carried(sent[peer].residual, update.moments())
+        return sent
 
 
 def with_earlier_updates(facts: Facts, wanted: Mapping[int, Collection[int]]) -> dict[int, set[int]]:

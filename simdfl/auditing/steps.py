@@ -10,7 +10,7 @@ steps are recomputed, the model is also retrained without the attack, and both m
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from math import inf, sqrt
 
@@ -37,7 +37,7 @@ from simdfl.auditing.judging import (
     judge_exceptions,
     judge_tallies,
 )
-from simdfl.auditing.learning import Learning, State
+from simdfl.auditing.learning import Learning, Sent, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import as_vector, open_file
 from simdfl.auditing.replaying import Replaying, with_earlier_updates
@@ -200,21 +200,26 @@ class Steps:
                     code=Code.TIMEOUT,
                 )
                 return None
-            found, rows = facts.steps[step], []
             if replaying is None:
-                owed = learning.owed(state, facts, step, facts.who_matters(step))
+                sent = dict(self._sent_without_lies(state, step, left_out))
             else:
-                owed = replaying.owed(state, step, found.roots)
-            for contributor in list(owed):
-                if self._known.get((step, contributor)) is GradientStatus.PLANTED:  # a canary is valid
-                    owed |= learning.owed(state, facts, step, [contributor], facts.canary_seed(step, contributor))
-                before = b"" if facts.posted_before(step, contributor) is None else left_out[contributor]
-                _, values, left_out[contributor] = learning.send(owed[contributor], before)
-                if contributor in (found.counted or ()):
-                    rows.append(values)
+                sent = replaying.owed(state, step, facts.steps[step].roots)
+            rows = [each.values for peer, each in sent.items() if peer in (facts.steps[step].counted or ())]
             if rows:
                 state = learning.update(state, self._aggregate(step, rows))
         return state.params
+
+    def _sent_without_lies(
+        self, state: State, step: int, left_out: dict[int, bytes]
+    ) -> Iterator[tuple[int, Sent]]:
+        """Yield each contributor with its honest update of a step, and keep its residual in `left_out`."""
+        facts, learning = self._facts, self._learning
+        for peer, owed in learning.owed(state, facts, step, facts.who_matters(step)).items():
+            if self._known.get((step, peer)) is GradientStatus.PLANTED:  # a canary is valid
+                owed = learning.owed(state, facts, step, [peer], facts.canary_seed(step, peer))[peer]
+            sent = learning.send(owed, b"" if facts.posted_before(step, peer) is None else left_out[peer])
+            left_out[peer] = sent.residual
+            yield peer, sent
 
     def _test(self, without_lies: np.ndarray | None) -> Quality | None:
         """Evaluate the published weights, and the retrained ones (d,) if given, on the test set."""

@@ -2,9 +2,12 @@
 
 import hashlib
 import random
+import sys
 from collections import Counter
 from dataclasses import replace
 from functools import partial
+from importlib import import_module
+from importlib.util import find_spec, module_from_spec
 
 import jax
 import jax.numpy as jnp
@@ -72,10 +75,21 @@ def test_all_shifts_and_flips_are_equally_likely():
     assert stats.chisquare(counts).pvalue > 0.01
 
 
+@pytest.fixture
+def transforms():
+    """torchvision's transforms alone: the whole package registers operators that fit only one build of torch."""
+    pytest.importorskip("torch")
+    if (spec := find_spec("torchvision")) is None:
+        pytest.skip("needs torchvision: make outside")
+    sys.modules["torchvision"] = module_from_spec(spec)
+    yield import_module("torchvision.transforms")
+    for name in [name for name in sys.modules if name.partition(".")[0] == "torchvision"]:
+        del sys.modules[name]
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", TORCHVISION)
-def test_torchvision_gives_the_recorded_images_and_as_often(mode):
-    transforms = pytest.importorskip("torchvision.transforms", reason="needs torchvision")
+def test_torchvision_gives_the_recorded_images_and_as_often(mode, transforms):
     torch = pytest.importorskip("torch")
     torch.manual_seed(0)
     crop = transforms.RandomCrop((4, 5), padding=2, fill=7, padding_mode=mode)

@@ -11,6 +11,7 @@ from simdfl.live.scope import check_scenario, check_world, unshared, unused
 from simdfl.live.supervisor import Say, record
 from simdfl.scenario import Scenario
 from simdfl.simulation import RunResult, build
+from simdfl.support.interrupts import interruptible
 
 
 class LiveRun(NamedTuple):
@@ -20,6 +21,7 @@ class LiveRun(NamedTuple):
     recording: Recording
 
 
+@interruptible()
 def run_live(
     scenario: Scenario,
     anvil: str,

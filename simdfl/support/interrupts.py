@@ -1,4 +1,4 @@
-"""While libraries are imported: Ctrl-C waits, and nothing looks for garbage.
+"""Ctrl-C and SIGTERM always end the work: they wait while libraries are imported, and return if they are lost.
 
 Importing numerical libraries runs code that catches whatever is raised, or that cannot be left in the middle; an
 interrupt there was forgotten, and the run went on. Processes that are started inherit what their parent holds
@@ -6,10 +6,17 @@ back: one that shall end by SIGTERM must not be started while that is held.
 """
 
 import gc
+import os
 import signal
 import sys
+import threading
+import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
+
+AGAIN_S = 0.05
+"""After which a lost interrupt is sent again; what has caught it has returned by then."""
 
 _owns_process = False
 
@@ -41,3 +48,57 @@ def held(*signals: signal.Signals) -> Iterator[None]:
         finally:
             if collects:
                 gc.enable()
+
+
+class _Insistence:
+    """Signal handlers that send their signal again once the exception that they have raised is dropped."""
+
+    def __init__(self) -> None:
+        handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
+        self.handlers = {number: handler for number, handler in handlers.items() if callable(handler)}
+        self.was_interrupted = False
+
+    def handle(self, number: int, frame: Any) -> None:
+        try:
+            self.handlers[signal.Signals(number)](number, frame)
+        except KeyboardInterrupt as interrupt:
+            self.was_interrupted = True
+            # An exception has no weak references, but what it holds can. No local name may keep that alive.
+            weakref.finalize(vars(interrupt).setdefault("witness", set()), self._send_later, number)
+            raise
+
+    def _send_later(self, number: int) -> None:
+        def send() -> None:
+            if signal.getsignal(number) == self.handle:
+                os.kill(os.getpid(), number)
+
+        if signal.getsignal(number) == self.handle:
+            threading.Timer(AGAIN_S, send).start()
+
+
+@contextmanager
+def interruptible() -> Iterator[None]:
+    """Make sure that an interrupt ends the block, although libraries may catch what a signal handler raises.
+
+    Python itself catches it in finalizers and in the garbage collector's callbacks, one of which is JAX's.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    insistence, previous_hook = _Insistence(), sys.unraisablehook
+
+    def tell_unless_interrupt(caught: Any) -> None:
+        if caught.exc_type is not KeyboardInterrupt:
+            previous_hook(caught)
+
+    sys.unraisablehook = tell_unless_interrupt
+    try:
+        for number in insistence.handlers:
+            signal.signal(number, insistence.handle)
+        yield
+        if insistence.was_interrupted:
+            raise KeyboardInterrupt
+    finally:
+        for number, handler in insistence.handlers.items():
+            signal.signal(number, handler)
+        sys.unraisablehook = previous_hook

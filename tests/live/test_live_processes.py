@@ -62,6 +62,16 @@ def test_nothing_is_left_behind_and_all_listen_on_loopback(tmp_path: Path, how: 
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.parametrize("awaited", ["Loading the contracts", "are deployed"])
+def test_sigterm_to_the_whole_group_during_the_start_is_an_interrupt(tmp_path: Path, awaited: str) -> None:
+    """The peers die of it too, which must not be blamed on a lack of memory."""
+    with live(tmp_path / "run", awaited, "peers.count=4", "protocol.validators=1") as (command, _):
+        os.killpg(command.pid, signal.SIGTERM)
+        assert command.communicate(timeout=PATIENCE_S)[1] == "simdfl: interrupted\n"
+        assert command.returncode == 130
+    assert not list(tmp_path.iterdir())
+
+
 def test_a_job_survives_a_killed_peer_and_recovers_a_withheld_secret_on_chain(tmp_path: Path) -> None:
     attack = "adversaries=[{name: withhold_reveal, peers: [0], start_step: 0, stop_step: 1}]"
     changes = *SHORT, attack, "protocol.steps=4", "peers.count=7", "protocol.validators=1"

@@ -1,7 +1,7 @@
 """The setting in which an attack has something to do."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from simdfl.plugins.protocols import traits_of
 
@@ -15,6 +15,7 @@ class Setting:
     params: str = ""
     beside: str = ""
     is_for_all_protocols: bool = False
+    needs_luck: bool = False
 
 
 _SLOW_GRADIENTS = (
@@ -58,7 +59,7 @@ SETTINGS: Mapping[str, Setting] = {
     "false_anchor": Setting(
         ("protocol.anchoring.policy=epoch", "beacon.epoch_outputs=26"), "the chain is anchored on another one"
     ),
-    "colluding_validator": Setting((), "there is an attack to hide", beside="sign_flip"),
+    "colluding_validator": Setting((), "there is an attack to hide", beside="sign_flip", needs_luck=True),
     "bribed_judge": Setting((), "there is a dispute against an honest peer", beside="false_accusation"),
     "withhold_vote": Setting((), "there is an attack to hide", beside="sign_flip"),
     "front_running_proposer": Setting((), "there is a report to copy", beside="invalid_dealing"),
@@ -68,7 +69,7 @@ SETTINGS: Mapping[str, Setting] = {
 }
 """Attacks that need more than the base scenario.
 
-``beside`` is an attack of others that they cover or use.
+``beside`` is an attack of others that they cover or use. One that ``needs_luck`` acts only after certain draws.
 """
 
 
@@ -77,4 +78,4 @@ def setting_of(name: str, protocol: str) -> Setting:
     setting = SETTINGS.get(name, Setting((), ""))
     traits = traits_of(protocol)
     applies = traits.has_stakes or (traits.is_checked and TOLERANT not in setting.overrides)
-    return setting if applies or setting.is_for_all_protocols else Setting((), "", setting.params, setting.beside)
+    return setting if applies or setting.is_for_all_protocols else replace(setting, overrides=(), reason="")

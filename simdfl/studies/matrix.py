@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 START_STEP = 4
 COUNT = 3
+MOST_SEEDS = 16
+"""For an attack that needs luck. With a chance of 1 in 4 for each seed, 99 % act within them."""
 Row = dict[str, Any]
 
 
@@ -139,6 +141,7 @@ def run_matrix(
 ) -> list[Row]:
     """Run all cells that are not done yet; return the rows of all, in their order.
 
+    An attack that needs luck gets the first seed from `seed` on with which it acts, and so does its comparison.
     If the base scenario pauses or has a partitioned exchange, cells are left out whose settings cannot.
 
     Parameters
@@ -152,19 +155,30 @@ def run_matrix(
     workers, console
         See :func:`~simdfl.execution.jobs.run_jobs`.
     """
-    jobs = {}
     base = load(path).scenario
     pause_s(base)  # it refuses a base that cannot pause
     check_exchange(base)
-    for cell in cells:
-        scenario = load(path, ("adversaries=[]", *cell.overrides), seed=seed).scenario
-        if obstacle := _obstacle(scenario):
-            if console is not None and cell.attack != "none":
+
+    def run(cells: Iterable[Cell], console: Console | None = None) -> dict[Cell, Row]:
+        jobs = {}
+        for cell in cells:
+            scenario = load(path, (f"seed={seed}", "adversaries=[]", *cell.overrides)).scenario
+            if not (obstacle := _obstacle(scenario)):
+                jobs[f"{scenario_digest(scenario)}-{cell.attack}-{cell.protocol}"] = (cell, scenario)
+            elif console is not None and cell.attack != "none":
                 console.print(f"{cell.attack} is left out: {obstacle[0]}.", markup=False)
-            continue
-        jobs[f"{scenario_digest(scenario)}-{cell.attack}-{cell.protocol}"] = (cell, scenario)
-    with ResultCache(folder / "finished.sqlite") as kept:
-        rows = run_jobs(run_cell, jobs, title="cells", kept=kept, workers=workers, console=console)
+        with ResultCache(folder / "finished.sqlite") as kept:
+            rows = run_jobs(run_cell, jobs, title="cells", kept=kept, workers=workers, console=console)
+        return {jobs[key][0]: row for key, row in rows.items()}
+
+    rows = run(cells, console)
+    for cell in [cell for cell, row in rows.items() if setting_of(cell.attack, cell.protocol).needs_luck]:
+        for later in range(seed + 1, seed + MOST_SEEDS):
+            if rows[cell]["acted"]:
+                break
+            again = replace(cell, overrides=(*cell.overrides, f"seed={later}"))
+            if (row := run([again])[again])["acted"]:
+                rows = run([without_attack(again)]) | rows | {cell: row}
     return compare(list(rows.values()))
 
 

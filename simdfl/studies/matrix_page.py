@@ -78,7 +78,8 @@ NOTES = {
     "lazy_validator": "only canaries expose it. They cost some accuracy, without the attack too",
     "colluding_validator": (
         "only the peer that they cover cheats, and they act only if one of them is sampled for it before an "
-        "honest validator is. `withhold_vote`, `bribed_judge` and `front_running_proposer` are not removed either"
+        "honest validator is, so their row has the first seed with which that happens. "
+        "`withhold_vote`, `bribed_judge` and `front_running_proposer` are not removed either"
     ),
     "equivocate_aggregate": "in `btard` the first peer that gets another value is ejected with the attacker",
     "false_anchor": "its signature counts for nothing, and the honest majority anchors without it",

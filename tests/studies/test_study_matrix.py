@@ -153,6 +153,17 @@ def test_a_cell_whose_attack_never_acted_is_marked_and_shows_no_result(tmp_path,
     assert drawn == [("never acted", 0), ("0/3", 50)]
 
 
+@pytest.mark.slow
+def test_an_attack_that_needs_luck_gets_a_seed_with_which_it_acts_and_so_does_its_comparison(tmp_path) -> None:
+    rows = run_matrix(all_cells(["colluding_validator"], ["verified", "btard"]), BASE, 1, tmp_path, workers=1)
+    attacked = [row for row in rows if row["attack"] != "none"]
+    assert [row["acted"] for row in attacked] == [True, True]
+    assert any(row["setting"].startswith("seed=") for row in attacked)
+    for row in attacked:
+        calm = build(load(BASE, [f"protocol.name={row['protocol']}", "seed=1", *row["setting"].split()]).scenario)
+        assert row["accuracy_loss"] == calm.run().accuracy - row["accuracy"]
+
+
 @pytest.mark.extended
 def test_the_attackers_of_the_base_scenario_are_in_no_cell(tmp_path) -> None:
     """They would spoil the run without attack, and their acts would count as those of a fault."""
@@ -175,6 +186,7 @@ def test_the_manual_s_table_has_the_columns_that_the_command_writes() -> None:
     assert list(kept) == list(COLUMNS)
     assert not kept.query("protocol == 'verified'")["honest_banned"].any()
     assert kept.query("attack != 'none'")["acted"].notna().all()
+    assert kept.query("attack == 'colluding_validator'")["acted"].all()
 
 
 def test_unknown_attack_is_one_sentence(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:

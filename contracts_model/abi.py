@@ -8,6 +8,7 @@ import inspect
 import operator
 import re
 import struct
+from annotationlib import Format
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from typing import Annotated, Any, get_args, get_origin
@@ -55,7 +56,8 @@ class AbiError(ValueError):
 
 def parameter_types(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the ABI types of an external function's parameters (after ``self, ctx``)."""
-    parameters = [p for name, p in inspect.signature(function).parameters.items() if name not in ("self", "ctx")]
+    signature = inspect.signature(function, annotation_format=Format.FORWARDREF)  # `ctx` may lack its import
+    parameters = [p for name, p in signature.parameters.items() if name not in ("self", "ctx")]
     kinds = tuple(_type_of(parameter.annotation) for parameter in parameters)
     if "" in kinds:
         raise AbiError(

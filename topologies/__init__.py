@@ -9,6 +9,7 @@ Of simdfl, it may import only the bottom layer's readers of files, errors and sm
 """
 
 import inspect
+from annotationlib import Format
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -183,10 +184,11 @@ def _connected(name: str, graphs: Iterable[nx.Graph], draws: int, n: int) -> nx.
 
 def _check_parameters(name: str, make: Callable[..., nx.Graph], params: dict[str, Any]) -> None:
     try:
-        inspect.signature(make).bind_partial("n", "rng")
+        whole = inspect.signature(make, annotation_format=Format.FORWARDREF)
+        whole.bind_partial("n", "rng")
     except TypeError:
         raise TopologyError(f"{name}: must take (n, rng)") from None
-    signature = inspect.signature(make).parameters
+    signature = whole.parameters
     named = [key for key, one in signature.items() if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
     takes_any = any(one.kind is one.VAR_KEYWORD for one in signature.values())
     known = named[2:]

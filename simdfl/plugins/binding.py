@@ -4,6 +4,7 @@ import inspect
 import math
 import types
 import typing
+from annotationlib import Format
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
@@ -52,7 +53,7 @@ def bind[T](
     given = given or {}
     try:
         with suppress(ValueError):  # what is built into Python can lack a signature
-            inspect.signature(factory).bind_partial(**given)
+            signature_of(factory).bind_partial(**given)
     except TypeError:
         section = where.removesuffix(".params")
         raise UserError(f"{section}: {place_of(factory)} must take ({', '.join(given)})") from None
@@ -128,6 +129,11 @@ def _check_missing(where: str, offered: Mapping[str, inspect.Parameter], given: 
             raise UserError(f"{where}: parameter {key!r} is missing")
 
 
+def signature_of(function: Callable[..., Any]) -> inspect.Signature:
+    """Return the signature of a user's code, whose annotations may name what only a type checker imports."""
+    return inspect.signature(function, annotation_format=Format.FORWARDREF)
+
+
 @lru_cache(maxsize=512)
 def parameters_of(factory: Callable[..., Any]) -> dict[str, inspect.Parameter]:
     """Return the named parameters of a class or function, annotated by types as far as these can be read."""
@@ -136,7 +142,7 @@ def parameters_of(factory: Callable[..., Any]) -> dict[str, inspect.Parameter]:
         return {key: parameter for key, parameter in left if key not in factory.keywords}
     found: dict[str, inspect.Parameter] = {}
     for function, skipped in _constructors(factory):
-        parameters = list(inspect.signature(function).parameters.values())[skipped:]
+        parameters = list(signature_of(function).parameters.values())[skipped:]
         hints = _type_hints(function)
         for parameter in parameters:
             if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):

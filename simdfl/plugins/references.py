@@ -7,12 +7,14 @@ import pickle
 import pickletools
 import re
 import sys
+from annotationlib import Format, get_annotations
 from collections import UserList
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set, ValuesView
 from contextlib import suppress
 from functools import cached_property, partial
 from itertools import count
 from numbers import Integral
+from types import FunctionType
 from typing import Any
 
 from simdfl.data.libraries.loaded_samples import read_once
@@ -139,13 +141,13 @@ def _pickled(target: Any) -> bytes:
         for module in modules:
             cloudpickle.register_pickle_by_value(module)
         file = io.BytesIO()
-        pickler = cloudpickle.Pickler(file)
+        pickler = _with_open_annotations(cloudpickle.Pickler)
         if torch := sys.modules.get("torch"):
             is_recipe = isinstance(target, (torch.optim.Optimizer, torch.optim.lr_scheduler.LRScheduler))
-            pickler = _by_tensor_values(cloudpickle.Pickler, torch, is_recipe)(file)
+            pickler = _by_tensor_values(pickler, torch, is_recipe)
             if isinstance(target, torch.nn.Module):
                 refuse_shared_memory(target)
-        pickler.dump(target)
+        pickler(file).dump(target)
         return file.getvalue()
     except UserError:
         raise
@@ -158,6 +160,24 @@ def _pickled(target: Any) -> bytes:
     finally:
         for module in modules:
             cloudpickle.unregister_pickle_by_value(module)
+
+
+def _with_open_annotations(pickler: Any) -> Any:
+    """Return a pickler for functions whose annotations name what only a type checker imports.
+
+    cloudpickle would evaluate these, so they become text, as in a module that postpones its annotations.
+    """
+
+    class WithOpenAnnotations(pickler):
+        def reducer_override(self, thing: Any) -> Any:
+            if isinstance(thing, FunctionType):
+                try:
+                    get_annotations(thing)
+                except NameError:
+                    thing.__annotations__ = get_annotations(thing, format=Format.STRING)
+            return super().reducer_override(thing)
+
+    return WithOpenAnnotations
 
 
 def _by_tensor_values(pickler: Any, torch: Any, is_recipe: bool) -> Any:

@@ -3,7 +3,6 @@
 An option is honoured or refused by name. Torch is imported only to build a class that a scenario names.
 """
 
-import inspect
 import sys
 import warnings
 from collections.abc import Callable, Mapping
@@ -12,6 +11,7 @@ from typing import Any
 
 from simdfl.errors import UserError, on_one_line, unknown_name
 from simdfl.inputs.sequences import as_lists
+from simdfl.plugins.binding import signature_of
 
 Settings = dict[str, Any]
 
@@ -214,7 +214,7 @@ def scheduled_rates(where: str, scheduler: Any, steps: int) -> list[float]:
         If it needs a metric, ends too early, or changes anything but the learning rate.
     """
     kind = type(scheduler).__name__
-    if "metrics" in inspect.signature(scheduler.step).parameters:
+    if "metrics" in signature_of(scheduler.step).parameters:
         raise UserError(
             f"{where}: {kind} follows a metric, and the rates must be known before the run; use MultiStepLR"
         )
@@ -256,7 +256,7 @@ def loss_options(where: str, loss: Any) -> Settings:
             f"{where}: this {type(loss).__name__} has a hook, which would not run; remove it, or write the loss "
             "as a function with jax.numpy"
         )
-    return {key: getattr(loss, key) for key in inspect.signature(type(loss)).parameters if hasattr(loss, key)}
+    return {key: getattr(loss, key) for key in signature_of(type(loss)).parameters if hasattr(loss, key)}
 
 
 def loss_settings(where: str, kind: str, options: Mapping[str, Any]) -> Settings:

@@ -3,7 +3,6 @@
 The run's blocks are executed again, one transaction after the other, on a copy of the contracts as deployed.
 """
 
-import inspect
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
 from itertools import groupby
@@ -23,6 +22,7 @@ from simdfl.lab.settings import Settings
 from simdfl.lab.views.observed import about
 from simdfl.lab.views.source import Path, comments_of, following, functions_of, source_of
 from simdfl.lab.what_if import scenario_to_run
+from simdfl.plugins.binding import signature_of
 from simdfl.results.replay.calls import Call, told_blocks
 from simdfl.results.replay.story import SETUP
 from simdfl.results.replay.words import short
@@ -113,7 +113,7 @@ class Replay:
                 call, block.timestamp_s, receipt.gas_limit, receipt.calldata, block.base_fee_wei
             )
         self.job.wallets.move(receipt.sender, FEE_BURN, receipt.fee_wei)
-        _, *names = inspect.signature(self.job.function_of(call)).parameters
+        _, *names = signature_of(self.job.function_of(call)).parameters
         return {
             "block": block.number,
             "time_s": block.timestamp_s,

@@ -1,6 +1,5 @@
 """What simdfl needs of a neural-network framework: a module as a pure function of its arrays."""
 
-import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -12,6 +11,7 @@ from jax import Array
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.model import Slope
 from simdfl.notices import Notice
+from simdfl.plugins.binding import signature_of
 from simdfl.plugins.own_code import explain
 
 BATCH = 2
@@ -68,7 +68,7 @@ class Adapting:
         >>> Adapting().arguments_for(lambda x, deterministic, key: x, True, key=7, state=None)
         {'deterministic': False, 'key': 7}
         """
-        named = inspect.signature(function).parameters
+        named = signature_of(function).parameters
         return {name: value for name, value in (self.flags(is_training) | offered).items() if name in named}
 
     def mode_fields(self, module: Any, is_training: bool) -> dict[str, bool]:

@@ -3,7 +3,6 @@
 A misuse raises a ValueError, which the user is shown with the line of their own code.
 """
 
-import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -14,6 +13,7 @@ import numpy as np
 from simdfl.errors import UserError
 from simdfl.learning.devices import DeviceProfile
 from simdfl.notices import OTHER, notify
+from simdfl.plugins.binding import signature_of
 from simdfl.plugins.protocols import BEACON_KEYS, OF_BEACON, Pattern, Traits, node_traits
 from simdfl.protocols.node.attached import Readable, Wait, amount, one_of
 from simdfl.protocols.node.chain_calls import ChainCalls
@@ -30,7 +30,7 @@ def acts_as_owner(kind: type[Node]) -> bool:
     if kind.serve is Node.serve or getattr(author, "pattern", None) == "server":
         return False
     try:
-        inspect.signature(kind.serve).bind(None)
+        signature_of(kind.serve).bind(None)
     except TypeError:
         return False
     return True

@@ -14,6 +14,7 @@ from itertools import islice
 from typing import Any
 
 from simdfl.inputs.named_files import NamedFile, map_texts
+from simdfl.plugins.binding import signature_of
 from simdfl.plugins.references import NAMELESS, Reference, references_in
 
 MOST_DEPTH, MOST_SEARCHED, MOST_SHOWN = 6, 200, 3
@@ -100,10 +101,10 @@ def _parts(target: Any) -> dict[str, Any]:
         return {str(index): item for index, item in enumerate(target) if callable(item)}
     if isinstance(target, partial):
         with suppress(TypeError, ValueError):  # the function does not tell its parameters
-            return dict(inspect.signature(target.func).bind_partial(*target.args).arguments) | target.keywords
+            return dict(signature_of(target.func).bind_partial(*target.args).arguments) | target.keywords
         return dict(target.keywords)
     if inspect.isfunction(target):
-        parameters = inspect.signature(target).parameters.values()
+        parameters = signature_of(target).parameters.values()
         parts = {one.name: one.default for one in parameters if one.default is not one.empty}
         with suppress(ValueError):  # a variable of the closure has no value yet
             parts |= inspect.getclosurevars(target).nonlocals

@@ -61,6 +61,7 @@ SAID_OF_ALL = re.compile(
     (
         r" (Detected|Caught) by a validator's recomputation\."
         r"| Input weights must be equal or zero\."
+        r"|(?<=damage) until then(?=;)"
         r"| Ties go to the lowest index\."
         r"|; for an even number of updates the mean of the two middle values"
         r"| The median of an even number is the mean of the two middle values\."

@@ -102,6 +102,31 @@ def test_a_name_is_told_with_its_parameters_as_a_scenario_has_them(generated: Mo
     assert yaml.safe_load(written) == {"params": {"scale": 0.001, "kind": None, "size": 7}}
 
 
+def test_an_entry_has_a_type_only_where_the_default_does_not_show_it(generated: ModuleType) -> None:
+    def lie(*, scale: float = 2.0, victim: int | None = None) -> None:
+        """Return a lie.
+
+        Parameters
+        ----------
+        scale : float
+            Its size.
+        victim : int, optional
+            Its target.
+
+        References
+        ----------
+        Doe, "On lies", ICML 2020.
+        """
+
+    text = "".join(generated.entries({"lie": lie}, cites_titles=False))
+    assert text.splitlines()[2:] == [
+        "A lie.",
+        "* `scale`: Its size.",
+        "* `victim` (int): Its target.",
+        "*Source:* Doe, ICML 2020.",
+    ]
+
+
 def test_the_reference_has_the_calls_and_events_of_a_real_job(generated: ModuleType) -> None:
     text = "\n".join(generated.contracts())
     world = build(load(ROOT / "scenarios" / "quick.yaml").scenario)

@@ -5,7 +5,7 @@ Otherwise the gradients must agree within a tolerance, and nobody is slashed for
 of acquittal and conviction.
 """
 
-from functools import partial
+from functools import cached_property, partial
 from operator import contains
 from typing import Any
 
@@ -77,7 +77,7 @@ class Checks:
 
     def duration_s(self) -> float:
         """Return how long this peer needs to recompute and compare the longest gradient."""
-        return self._peer.recomputing_s(self._peer.job.training.engine) + self._comparing_s()
+        return self._peer.recomputing_s(self._peer.job.training.engine) + self._comparing_s
 
     def _say(self, turn: Turn, suspect: int, found: Finding) -> Finding | None:
         """Return the attestation that the behaviour posts, given the true finding."""
@@ -139,11 +139,12 @@ class Checks:
         work_s = peer.recomputing_s(job.training.engine, contributor) / (
             job.training.stretches if job.shows_rounds else 1
         )
-        yield peer.spend("validation", work_s + self._comparing_s())
+        yield peer.spend("validation", work_s + self._comparing_s)
         peer.counters.gradients_computed += 1
 
+    @cached_property
     def _comparing_s(self) -> float:
-        """Return the time to hash a recomputed gradient, and to make its first sketch and report, if any."""
+        """The time to hash a recomputed gradient, and to make its first sketch and report, if any."""
         durations = self._peer.durations
         sketches = 2 if self._peer.job.terms.sum_s else 0
         return durations.binding_s(SHOWN_PLACES) + sketches * durations.sketching_s()

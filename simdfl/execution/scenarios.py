@@ -11,8 +11,6 @@ from __future__ import annotations
 
 import queue
 import signal
-import sys
-import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, BrokenExecutor, wait
 from contextlib import closing, contextmanager
@@ -27,7 +25,7 @@ from simdfl.execution.callbacks import Ask, Callback, answer, ask_through, askin
 from simdfl.execution.compiled import MOST_IN_USERS_PROCESS, bounded_programs
 from simdfl.support.accelerators import has_one_owner, is_owned_here
 from simdfl.support.cache_bounds import tidying
-from simdfl.support.interrupts import held
+from simdfl.support.interrupts import held, interruptible
 from simdfl.support.machine import usable_cores
 from simdfl.support.temporary_copies import COPIES
 
@@ -50,6 +48,7 @@ _channel: Any = None
 
 
 @tidying()
+@interruptible()
 def run_scenarios(
     scenarios: Mapping[str, Scenario],
     console: Console | None = None,
@@ -82,12 +81,7 @@ def run_scenarios(
         with concerning(name):
             check_peers(scenario)
     prepare(scenarios.values(), inherited)
-    with _progress(console, scenarios) as progress, _interruptible() as check:
-
-        def show(*news: Any) -> None:
-            check()  # for an interrupt that a library has swallowed
-            progress(*news)
-
+    with _progress(console, scenarios) as show:
         if is_owned_here() or (len(scenarios) == 1 and simdfl.SETTINGS_HOLD and not has_one_owner()):
             return {
                 name: _run_here(name, scenario, checkpoints, show, None if index else on_evaluation)
@@ -142,43 +136,6 @@ def _run_one(
     if store.failure:
         result.summary["notices"].append(failure_notice(store))
     return result
-
-
-@contextmanager
-def _interruptible() -> Iterator[Callable[[], None]]:
-    """Make sure that Ctrl-C ends what runs here.
-
-    Libraries may catch what a signal handler raises, so the handler also leaves a note. What is yielded raises
-    again if there is one; so does the end of the block. Python itself catches it while it collects garbage, and
-    would print it.
-    """
-    previous = signal.getsignal(signal.SIGINT)
-    if threading.current_thread() is not threading.main_thread() or not callable(previous):
-        yield lambda: None
-        return
-    interrupted, previous_hook = False, sys.unraisablehook
-
-    def interrupt(number: int, frame: Any) -> None:
-        nonlocal interrupted
-        interrupted = True
-        previous(number, frame)
-
-    def check() -> None:
-        if interrupted:
-            raise KeyboardInterrupt
-
-    def tell_unless_interrupt(caught: Any) -> None:
-        if caught.exc_type is not KeyboardInterrupt:
-            previous_hook(caught)
-
-    signal.signal(signal.SIGINT, interrupt)
-    sys.unraisablehook = tell_unless_interrupt
-    try:
-        yield check
-        check()
-    finally:
-        signal.signal(signal.SIGINT, previous)
-        sys.unraisablehook = previous_hook
 
 
 def _run_in_workers(

@@ -69,14 +69,20 @@ def test_what_was_imported_before_simdfl_decides_where_a_run_happens(
         assert scenarios.run_scenarios({"main": loads("name: x").scenario}) == {"main": place}
 
 
-def test_an_interrupt_that_a_library_swallows_is_raised_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(signal, "getsignal", lambda number: signal.default_int_handler)  # also in the background
-    with suppress(KeyboardInterrupt), scenarios._interruptible() as check:
-        check()
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_an_interrupt_that_a_library_swallows_ends_the_run(monkeypatch: pytest.MonkeyPatch, number: int) -> None:
+    def swallow(*arguments: Any) -> None:
         with suppress(KeyboardInterrupt):  # as NumPy's import does
-            signal.raise_signal(signal.SIGINT)
+            signal.raise_signal(number)
+
+    monkeypatch.setattr(scenarios, "_run_here", swallow)
+    monkeypatch.setattr(scenarios, "_run_in_workers", swallow)
+    handler = signal.signal(number, signal.default_int_handler)  # also in the background
+    try:
         with pytest.raises(KeyboardInterrupt):
-            check()
+            scenarios.run_scenarios({"main": loads("name: x").scenario})
+    finally:
+        signal.signal(number, handler)
 
 
 def work(job: int) -> dict[str, Any]:

@@ -1,11 +1,11 @@
-"""A round of cross-device FedAvg: wall time, and its ratio to that of Apple's pfl-research.
+"""A round of cross-device FedAvg: processor time and wall time, and their ratios to Apple's pfl-research.
 
 Run ``python tests/benchmarks/bench_pfl.py [--turns 5]`` in the environment of ``make extended``, after
 ``pip install --no-deps --ignore-requires-python pfl prv-accountant``.
 
-Of 1,000 or 5,000 clients with 50 random samples each, 50 make five SGD steps on batches of 10, with a perceptron
-(784, 128, 10). On both sides the set-up and the first rounds are left out, and no measured round is evaluated.
-Each side is one process with all cores; for one core, put ``taskset -c 0`` before the command.
+Of 1,000, 3,000 or 5,000 clients with 50 random samples each, 50 make five SGD steps on batches of 10, with a
+perceptron (784, 128, 10). On both sides the set-up and the first rounds are left out, and no measured round is
+evaluated. Each side is one process. For wall time it has all cores, and for processor time one thread.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import asyncio
 import io
 import os
 import time
+from collections.abc import Callable
 from contextlib import redirect_stdout
 from functools import cache, partial
 from importlib.util import find_spec
@@ -52,19 +53,20 @@ def scenario(clients: int):
     return load_given("fedavg", changes, None, ()).scenario
 
 
-def simulated(clients: int) -> float:
-    return cost_of_run(scenario(clients), clock=time.perf_counter)
+def simulated(clients: int, clock: Callable[[], float]) -> float:
+    return cost_of_run(scenario(clients), clock=clock)
 
 
 def pfl(clients: int) -> float:
     """Return the better of torch's times with one thread and with all, as small batches can lose by threads."""
-    return min(pfl_on(clients, threads) for threads in {1, os.cpu_count()})
+    return min(pfl_on(clients, threads, time.perf_counter) for threads in {1, os.cpu_count()})
 
 
-def pfl_on(clients: int, threads: int) -> float:
+def pfl_on(clients: int, threads: int, clock: Callable[[], float]) -> float:
     if find_spec("pfl") is None:
         return float("nan")
     current_process().name = "MainProcess"  # pfl takes any other for a data loader, and does not start there
+    os.environ["PFL_PYTORCH_DEVICE"] = "cpu"  # else it looks for a GPU twice in each batch
     import torch
     from pfl.aggregate.simulate import SimulatedBackend
     from pfl.algorithm import FederatedAveraging, NNAlgorithmParams
@@ -82,7 +84,7 @@ def pfl_on(clients: int, threads: int) -> float:
 
     class Clock(TrainingProcessCallback):
         def after_central_iteration(self, *news, **more):
-            ends.append(time.perf_counter())
+            ends.append(clock())
             return False, Metrics()
 
     net = nn.Sequential(nn.Linear(INPUTS, HIDDEN), nn.ReLU(), nn.Linear(HIDDEN, CLASSES))
@@ -112,9 +114,10 @@ def pfl_on(clients: int, threads: int) -> float:
 if __name__ == "__main__":
     turns = turns_asked(__doc__)
     for n in (1_000, 5_000):
-        compare(
-            {"pfl": partial(pfl, n), f"simdfl, {n:,} clients": partial(simulated, n)},
-            "pfl",
-            turns,
-            all_cores=True,
-        )
+        rows = {"pfl": partial(pfl, n), f"simdfl, {n:,} clients": partial(simulated, n, time.perf_counter)}
+        compare(rows, "pfl", turns, all_cores=True)
+    rows = {
+        "pfl": partial(pfl_on, 3_000, 1, time.process_time),
+        "simdfl, 3,000 clients": partial(simulated, 3_000, time.process_time),
+    }
+    compare(rows, "pfl", turns)

@@ -72,4 +72,5 @@ def make_rounds(
     advance = jax.vmap(partial(local_step, optimiser))
     reached, losses = jax.lax.scan(step, begun, batches)
     moves = [(x - y).reshape(lanes, -1) for x, y in zip(begun, reached)]
-    return losses.mean(axis=0), jnp.concatenate(moves, axis=1)
+    # Fused with the subtraction, joining the layers would take a quarter of a round's time, and not be a copy.
+    return losses.mean(axis=0), jnp.concatenate(jax.lax.optimization_barrier(moves), axis=1)

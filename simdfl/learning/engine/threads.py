@@ -67,12 +67,15 @@ class Threads:
         """Return how many threads may compute now at most."""
         return 1 if self.useful == 1 else min(self.useful, self._fitting or self.useful, machine.own_cores())
 
-    def map[Item, Result](self, compute: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
+    def map[Item, Result](
+        self, compute: Callable[[Item], Result], items: Sequence[Item], size: int = 1
+    ) -> list[Result]:
         """Return the items' results in their order. They begin in that order too, so put the longest first.
 
-        `compute` must pass the JAX arrays that it is given through :func:`local`.
+        `compute` must pass the JAX arrays that it is given through :func:`local`. An item is as much work as
+        `size` typical ones.
         """
-        spare_flops = self._item_flops * len(items[1:])
+        spare_flops = self._item_flops * size * len(items[1:])
         self._asked_flops += spare_flops
         further = int(min(spare_flops / MAP_FLOPS, self._asked_flops / START_FLOPS))
         wanted = min(len(items), 1 + further)

@@ -19,16 +19,19 @@ Examples
 (True, False)
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property, lru_cache
+from functools import cache, cached_property, lru_cache, partial
 from math import frexp, fsum, ldexp, sqrt
+from typing import Any
 
 import numpy as np
 
 from simdfl.aggregation.same_bits import factors_and_lengths
 from simdfl.crypto.hashing import digest, sha256, xof
 from simdfl.support.canonical_bytes import canonical_float32
+from simdfl.support.numba_cache import cached_if_possible
+from simdfl.support.side_by_side import side_by_side
 from simdfl.units import HASH_BYTES
 
 ROWS = 8
@@ -46,6 +49,8 @@ BITS = 30
 LARGEST = 2**31 - 1
 BLOCK = 1 << 20
 """Entries whose sum is exact in float64. Each block's signs have a stream of their own, for a core to draw."""
+PIECE = 1 << 16
+"""Entries that are worked on at once, so that their temporary arrays stay in a core's cache."""
 
 
 @lru_cache(3)
@@ -54,26 +59,54 @@ def _matrix(seed: bytes, size: int) -> list[np.ndarray]:
     blocks = []
     for number, start in enumerate(range(0, size, BLOCK)):
         draws = xof("simdfl/sketch", seed, number.to_bytes(4, "little"), size=2 * ROWS * min(BLOCK, size - start))
-        blocks.append(np.frombuffer(draws, "<u2").reshape(ROWS, -1) % (2 * BUCKETS))
+        blocks.append(np.frombuffer(draws, "<u2").reshape(ROWS, -1) & (2 * BUCKETS - 1))
     return blocks
 
 
-def sketch(seed: bytes, integers: np.ndarray) -> np.ndarray:
-    """Return the sketch (ROWS * BUCKETS,) int64 of whole numbers (d,) of up to 33 bits."""
-    matrix = _matrix(seed, len(integers))
-    sums = np.zeros((ROWS, 2 * BUCKETS), np.int64)
-    for start in range(0, len(integers), BLOCK):
-        block = integers[start : start + BLOCK].astype(np.float64)
-        for row, places in enumerate(matrix[start // BLOCK]):
-            sums[row] += np.bincount(places, block, 2 * BUCKETS).astype(np.int64)
-    return (sums[:, 0::2] - sums[:, 1::2]).ravel()
+def _bincount(places: np.ndarray, weights: np.ndarray, length: int) -> np.ndarray:
+    sums = np.zeros(length)
+    for entry in range(len(places)):
+        sums[places[entry]] += weights[entry]
+    return sums
+
+
+@cache
+def _compiled_bincount() -> Any:
+    """Return ``np.bincount`` without its casts and checks, which take two thirds of its time, if numba works."""
+    try:
+        import numba
+    except ImportError:
+        return np.bincount
+    is_off = getattr(numba.config, "DISABLE_JIT", False)
+    return np.bincount if is_off else cached_if_possible(numba.njit(_bincount, nogil=True))
+
+
+def sketch(
+    seed: bytes, values: np.ndarray, as_integers: Callable[[np.ndarray], np.ndarray] = np.asarray
+) -> np.ndarray:
+    """Return the sketch (ROWS * BUCKETS,) int64 of whole numbers (d,) of up to 33 bits.
+
+    These are the `values`, or what `as_integers` makes of them, entry by entry.
+    """
+    matrix = _matrix(seed, len(values))
+    bincount = _compiled_bincount() if len(matrix) > 1 else np.bincount  # loading numba takes a second
+
+    def add_up(number: int) -> np.ndarray:
+        block, sums = values[number * BLOCK : (number + 1) * BLOCK], np.zeros((ROWS, 2 * BUCKETS))
+        for start in range(0, len(block), PIECE):
+            integers = as_integers(block[start : start + PIECE]).astype(np.float64, copy=False)
+            sums += [bincount(row, integers, 2 * BUCKETS) for row in matrix[number][:, start : start + PIECE]]
+        return sums.astype(np.int64)
+
+    sums = np.sum(side_by_side(add_up, range(len(matrix)), values.nbytes), axis=0)
+    return np.ravel(sums[:, 0::2] - sums[:, 1::2])
 
 
 def first_sketch(output: bytes, values: np.ndarray) -> bytes:
     """Return the sketch of a decoded update (d,) under the beacon output that opened its step."""
-    unit = _unit_for(float(np.abs(values).max()))
-    integers = np.rint(values.astype(np.float64) / unit)
-    return (sketch(output, integers) * unit).astype("<f4").tobytes()
+    unit = _unit_for(float(max(values.max(), -values.min())))
+    in_units = sketch(output, values, lambda piece: np.rint(piece.astype(np.float64) / unit))
+    return (in_units * unit).astype("<f4").tobytes()
 
 
 def is_finite(first: bytes) -> bool:
@@ -87,7 +120,7 @@ def _unit_for(magnitude: float) -> float:
 
 def as_int32(values: np.ndarray) -> np.ndarray:
     """Return the nearest integers; only a Byzantine peer's values saturate."""
-    return np.rint(np.clip(values, -LARGEST, LARGEST)).astype("<i4")
+    return np.rint(values.clip(-LARGEST, LARGEST)).astype("<i4")
 
 
 @dataclass(frozen=True)
@@ -113,13 +146,13 @@ class Plan:
 
     def add(self, rows: Iterable[np.ndarray]) -> np.ndarray:
         """Return the sum of the terms of all contributors' updates, or of one partition of each."""
-        terms = (self.term(place, row).astype(np.int64) for place, row in enumerate(rows))
-        return as_int32(np.asarray(sum(terms)))
-
-    def add_partitions(self, rows: np.ndarray) -> np.ndarray:
-        """Return what :meth:`add` does for one partition (c, p) of each update, without a loop over these."""
-        terms = as_int32(rows.astype(np.float64) * (self.shares / self.unit)[:, None])
-        return as_int32(terms.sum(axis=0, dtype=np.int64))
+        held = list(rows)
+        scales, total = (self.shares / self.unit)[:, None], np.empty(len(held[0]), "<i4")
+        width = max(1, PIECE // len(held))
+        for start in range(0, len(total), width):
+            pieces = np.array([row[start : start + width] for row in held])
+            total[start : start + width] = as_int32(as_int32(pieces * scales).sum(axis=0, dtype=np.int64))
+        return total
 
     def decode(self, total: np.ndarray) -> np.ndarray:
         """Return the aggregate, in float32 and within the range of an update, that a sum stands for."""
@@ -127,7 +160,7 @@ class Plan:
 
     def report(self, seed: bytes, place: int, values: np.ndarray) -> bytes:
         """Return a contributor's report on its update (d,)."""
-        return sketch(seed, self.term(place, values)).astype("<i8").tobytes()
+        return sketch(seed, values, partial(self.term, place)).astype("<i8").tobytes()
 
     def accepts(self, seed: bytes, total: np.ndarray, reports: Sequence[bytes], radius: float) -> bool:
         """Return whether the reports add up to the sketch of a sum (d,), and none pulls it too hard."""

@@ -73,8 +73,13 @@ def test_a_header_is_read_back_from_its_bytes():
 
 
 @pytest.mark.parametrize("number", range(4))
-def test_partitions_add_up_to_the_same_integers_at_once_as_row_by_row(number):
-    rows, plan, total, _ = exchange(number, radius=1.0)
-    assert plan.add_partitions(rows).tobytes() == total.tobytes()
+def test_pieces_of_any_size_give_the_sum_of_the_terms_and_the_same_sketches(number, monkeypatch):
+    rows, plan, _, reports = exchange(number, radius=1.0)
+    first = first_sketch(SEED, -abs(rows[1]))
+    assert first == (-np.frombuffer(first_sketch(SEED, abs(rows[1])), "<f4") + np.float32(0)).tobytes()
+    monkeypatch.setattr(checked_sum, "PIECE", (1, 7, 64, 299)[number])
+    assert first_sketch(SEED, -abs(rows[1])) == first
+    assert [plan.report(SEED, place, row) for place, row in enumerate(rows)] == reports
     rows[1] *= 1e12  # a false partition saturates
-    assert plan.add_partitions(rows).tobytes() == plan.add(rows).tobytes()
+    terms = sum(plan.term(place, row).astype(np.int64) for place, row in enumerate(rows))
+    assert (plan.add(rows) == terms.clip(-(2**31) + 1, 2**31 - 1)).all()

@@ -111,7 +111,7 @@ class PartitionedExchange:
             return
         proof = peer.job.prove_sketch(own, peer.history.randomness[turn.step], turn.step, peer.index)
         for owner, part in self._partitions(turn).items():
-            self._messages.send(PART, turn.step, (part.astype("<f4").tobytes(), *proof), [owner])
+            self._messages.send(PART, turn.step, (part.astype("<f4", copy=False).tobytes(), *proof), [owner])
 
     def _gather(self, turn: Turn, nonce: bytes) -> Life:
         """Make the plan, add up the own partition, and send that sum to all; return the plan."""
@@ -122,8 +122,8 @@ class PartitionedExchange:
         plan = peer.job.sums.get(firsts, lambda: self._plan(firsts))
         if plan is None:
             raise Objection
-        values = np.frombuffer(b"".join(part for part, _, _ in parts), "<f4")
-        total = plan.add_partitions(bounded(values).reshape(len(parts), -1))
+        values = np.frombuffer(b"".join([part for part, _, _ in parts]), "<f4")
+        total = plan.add(bounded(values).reshape(len(parts), -1))
         yield peer.spend("hash", self._signing_s(TOTAL, turn.step))
         receivers = own_first(sorted({*turn.roster, *peer.history.followers}), peer.index)
         for content, some in self._totals(turn, plan, total, receivers).items():
@@ -138,9 +138,10 @@ class PartitionedExchange:
         """Reveal the own nonce, now that plan, sum and all nonces' hashes are frozen; return the seed."""
         yield from self._tell_owners(turn, NONCE, nonce)
         revealed = yield from self._collect(NONCE, turn.step)
-        nonces = [each for (each,) in revealed]
-        _require([*map(sha256, nonces)] == [pledge for _, pledge in totals])
-        return digest("simdfl/sum-seed", *nonces)
+        seed = self._peer.job.sums.get((revealed, totals), lambda: _seed(revealed, totals))
+        if seed is None:
+            raise Objection
+        return seed
 
     def _report(self, turn: Turn, plan: Plan, seed: bytes) -> Life:
         """Send the own report, and return those of all contributors.
@@ -214,6 +215,13 @@ class PartitionedExchange:
 
     def _is_over(self, step: int) -> bool:
         return bool(self._peer.inbox.peek("chain:Summed", step))
+
+
+def _seed(revealed: Sequence[Pieces], totals: Sequence[Pieces]) -> bytes | None:
+    """Return the seed of the reports, unless a nonce is not the one whose hash came with its owner's sum."""
+    nonces = [nonce for (nonce,) in revealed]
+    is_pledged = [*map(sha256, nonces)] == [pledge for _, pledge in totals]
+    return digest("simdfl/sum-seed", *nonces) if is_pledged else None
 
 
 def _require(holds: bool) -> None:

@@ -34,9 +34,12 @@ def _part_place(run: bytes, step: int, contributor: int, part: int) -> bytes:
 
 def gradient_root(run: bytes, step: int, contributor: int, parts: Sequence[bytes]) -> bytes:
     """Return what a contributor commits to."""
-    return root_of_hashes(
-        [hash_leaf(_part_place(run, step, contributor, part), content) for part, content in enumerate(parts)]
-    )
+    return root_of_hashes(part_hashes(run, step, contributor, parts))
+
+
+def part_hashes(run: bytes, step: int, contributor: int, parts: Sequence[bytes]) -> list[bytes]:
+    """Return the hashes of the leaves of a contributor's commitment."""
+    return [hash_leaf(_part_place(run, step, contributor, part), content) for part, content in enumerate(parts)]
 
 
 def proves_last_part(

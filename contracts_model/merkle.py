@@ -81,10 +81,14 @@ def merkle_path(leaves: Sequence[bytes], index: int) -> tuple[bytes, ...]:
     IndexError
         `index` is outside ``0 .. len(leaves) - 1``.
     """
-    levels = _levels(_hash_leaves(leaves))
-    if not 0 <= index < len(leaves):
-        raise IndexError(f"leaf index {index} outside 0..{len(leaves) - 1}")
-    return _path(levels, index)
+    return path_of_hashes(_hash_leaves(leaves), index)
+
+
+def path_of_hashes(hashes: list[bytes], index: int) -> tuple[bytes, ...]:
+    """Return :func:`merkle_path` of leaves with these hashes."""
+    if not 0 <= index < len(hashes):
+        raise IndexError(f"leaf index {index} outside 0..{len(hashes) - 1}")
+    return _path(_levels(hashes), index)
 
 
 def merkle_paths(leaves: Sequence[bytes]) -> list[tuple[bytes, ...]]:

@@ -93,7 +93,7 @@ class Environment(simpy.Environment):
             If `time_s` lies in the past.
         """
         event = self._bare_event(time_s, priority)
-        event.callbacks.append(lambda _event: callback())
+        event.callbacks.append(lambda _event: callback())  # type: ignore[arg-type]
         return event
 
     def until_time(self, time_s: float) -> Event:

@@ -75,11 +75,12 @@ def test_idle_clients_hold_neither_weights_nor_updates():
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("cached_weights", [1, 5_000, 10**6])
-def test_the_model_is_that_of_a_plain_loop(monkeypatch, cached_weights):
+@pytest.mark.parametrize(("cached_weights", "cohort"), [(1, 4), (1, 11), (5_000, 4), (10**6, 4)])
+def test_the_model_is_that_of_a_plain_loop(monkeypatch, cached_weights, cohort):
+    """Of eleven clients in one lane each, several rounds are queued at once."""
     monkeypatch.setattr(fused_rounds, "CACHED_WEIGHTS", cached_weights)
     shards = [np.arange(100 * client, 103 * client + 2) for client in range(12)]
-    made = world(12, 4, {"learning.partition": shards})
+    made = world(12, cohort, {"learning.partition": shards})
     result, job, model, data = (
         made.run(),
         made.peers[0].job,

@@ -170,6 +170,7 @@ class SumMessages:
         )
 
 
-def _statement(topic: str, pieces: Pieces, receiver: int) -> tuple[str, *Pieces]:
+def _statement(topic: str, pieces: Pieces, receiver: int) -> tuple[str, *tuple[bytes, ...]]:
     """Return what is signed. A partition names its owner, so that nobody can redirect it."""
-    return "simdfl/sum", receiver.to_bytes(4, "little") if topic == PART else b"", *pieces
+    parts: Pieces = receiver.to_bytes(4, "little") if topic == PART else b"", *pieces
+    return "simdfl/sum", *parts

@@ -187,8 +187,9 @@ class PartitionedExchange:
 
     def _own_report(self, turn: Turn, plan: Plan, seed: bytes) -> bytes | None:
         """Return the report on the own update."""
-        values = self._peer.job.values(self._peer.own_gradients[turn.step])
-        return plan.report(seed, turn.contributors.index(turn.peer), values)
+        job, own = self._peer.job, self._peer.own_gradients[turn.step]
+        root = own.root(job.terms.run, turn.step, turn.peer)
+        return job.report(plan, seed, turn.contributors.index(turn.peer), root, own)
 
     # ---- sending and waiting
 

@@ -11,7 +11,7 @@ import pytest
 from adversaries.gradient import SignFlip
 from contracts_model.draw import draw_checkers
 from contracts_model.incentives import finding_probability
-from simdfl.aggregation.checked_sum import Header
+from simdfl.aggregation.checked_sum import Plan
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.verified.disputes import checker
@@ -276,10 +276,10 @@ def test_a_slow_peers_idle_time_decides_how_many_checks_are_free():
 @pytest.mark.extended
 def test_all_checkers_of_a_gradient_share_one_recomputation_in_real_time(monkeypatch):
     reports = []
-    has_report = Header.has_report
-    monkeypatch.setattr(Header, "has_report", lambda *given: reports.append(1) or has_report(*given))
+    report = Plan.report
+    monkeypatch.setattr(Plan, "report", lambda *given: reports.append(1) or report(*given))
     _, plain = run_small(PARTITIONED, "protocol.validators=0")
-    assert len(reports) == 8 * 10  # for the publication
+    assert len(reports) == 8 * 10  # by its contributor; the publication shares that
     _, result = run_small(*CHECKED, PARTITIONED)
     assert len(reports) == 2 * 8 * 10
     assert result.summary["engine"]["computed"] == plain.summary["engine"]["computed"]

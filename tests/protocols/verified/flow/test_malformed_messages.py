@@ -102,7 +102,7 @@ class Notary(Byzantine):
                 if event.name == "Committed":
                     step, maker, root = (event.fields[name] for name in ("step", "peer", "root"))
                     gradient = Gradient(np.full(650, 1e6, np.float32).tobytes())
-                    gradient._roots[powers.deployment.terms.run, step, maker] = root
+                    gradient._trees[powers.deployment.terms.run, step, maker] = root, []
                     powers.send(range(powers.index), "GRADIENT", step, gradient, sender=maker)
 
 

@@ -36,6 +36,7 @@ output: {{audit: false}}
 """
 ROWS = {
     "verified": (),
+    "verified, partitioned": ("protocol.exchange=partitioned",),
     "parameter_server": ("protocol.name=parameter_server", "protocol.rule={name: mean}"),
     "all_reduce": ("protocol.name=all_reduce", "protocol.rule={name: mean}"),
     "verified, a tenth": ("learning.model.params.hidden=[892, 892]",),
@@ -78,10 +79,10 @@ def main() -> None:
         turns = np.array([[in_new_process(row, folder) for folder in folders] for _ in range(asked.turns)])
         for folder, (step_s, host_s, hashing_s, peak_mib) in zip(folders, np.median(turns, axis=0)):
             times = f"{step_s:6.3f} s, {step_s / hashing_s:4.1f} times the hashing"
-            print(f"{row:<20}{folder.name:<12}{times}, {host_s / step_s:4.0%} on the host, {peak_mib:5.0f} MiB")
+            print(f"{row:<24}{folder.name:<12}{times}, {host_s / step_s:4.0%} on the host, {peak_mib:5.0f} MiB")
         if asked.against:
             ratios = turns[:, 0, 0] / turns[:, 1, 0]
-            print(f"{'':<20}ratio {np.median(ratios):.2f} ({ratios.min():.2f} to {ratios.max():.2f})", flush=True)
+            print(f"{'':<24}ratio {np.median(ratios):.2f} ({ratios.min():.2f} to {ratios.max():.2f})", flush=True)
 
 
 if __name__ == "__main__":

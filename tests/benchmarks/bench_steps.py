@@ -5,6 +5,7 @@ Run ``python -m tests.benchmarks.bench_steps [--against 95391dea] [--turns 5] [C
 Each tree has one process, and they take turns. Both read the other commit's scenario files, so the settings are
 equal. Set-up and the first step are left out, and a first turn that does not count fills the caches. The case
 ``growth`` compares the partitioned exchange among 32 and 128 peers in this tree, by the time of one message.
+The case ``exchanges`` compares a partitioned step at 64 sites with a step with whole updates, also in this tree.
 """
 
 import argparse
@@ -81,9 +82,19 @@ def growth(scenarios, turns):
     print(f"a message among 128 peers over one among 32: {median(ratios):.2f}", *(f"{r:.2f}" for r in ratios))
 
 
+def exchanges(scenarios, turns):
+    with start(ROOT) as worker:
+        cases = CASES["partitioned_64"], CASES["whole_64"]
+        rows = [[measure(worker, scenarios, *case)[0] for case in cases] for _ in range(1 + turns)][1:]
+    ratios = [partitioned_s / whole_s for partitioned_s, whole_s in rows]
+    print(f"a partitioned step over one with whole updates: {median(ratios):.2f}", *(f"{r:.2f}" for r in ratios))
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("cases", nargs="*", default=[*CASES, "growth"], metavar="CASE", help=", ".join(CASES))
+    parser.add_argument(
+        "cases", nargs="*", default=[*CASES, "growth", "exchanges"], metavar="CASE", help=", ".join(CASES)
+    )
     parser.add_argument("--against", default="95391dea", help="the commit that is the baseline")
     parser.add_argument("--turns", type=int, default=5)
     options = parser.parse_args()
@@ -99,6 +110,8 @@ def main():
             print(f"geometric mean: {geometric_mean(ratios):.2f}", flush=True)
         if "growth" in options.cases:
             growth(scenarios, options.turns)
+        if "exchanges" in options.cases:
+            exchanges(scenarios, options.turns)
 
 
 if __name__ == "__main__":

@@ -2,11 +2,10 @@
 
 from pathlib import Path
 
-from simdfl.network import links, tcp
 from simdfl.network.bulk import agenda, connection, fairness, flows, loop
 from simdfl.network.compiled.code import Called, entry_point, forget_old_code, make_callable
 
 forget_old_code(Path(__file__).parent)
-make_callable(agenda, connection, fairness, flows, links, loop, tcp, allocating=fairness.WITH_LISTS)
+make_callable(agenda, connection, fairness, flows, loop, allocating=fairness.WITH_LISTS)
 submit = Called(entry_point(loop.submit))
 advance = Called(entry_point(loop.advance))

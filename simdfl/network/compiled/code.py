@@ -11,6 +11,7 @@ from typing import Any
 from numba import njit, typeof
 from numba.extending import register_jitable
 
+from simdfl.network import links, streams, tcp, throughput
 from simdfl.support.numba_cache import cached_if_possible
 
 SHARED = ("clock.py", "links.py", "streams.py", "tcp.py", "throughput.py")
@@ -71,6 +72,9 @@ def make_callable(*modules: ModuleType, allocating: Collection[object] = ()) -> 
         for function in vars(module).values():
             if isfunction(function) and function.__module__ == module.__name__:
                 register_jitable(_nrt=function in allocating, no_cfunc_wrapper=True)(function)
+
+
+make_callable(links, streams, tcp, throughput)
 
 
 class Called:

@@ -5,9 +5,9 @@ The arithmetic is that of :mod:`simdfl.network.event`, statement by statement.
 
 import numpy as np
 
-from simdfl.network import links, streams, tcp, throughput
+from simdfl.network import links, streams, tcp
 from simdfl.network.clock import NEVER_NS
-from simdfl.network.compiled.code import entry_point, machine_code, make_callable
+from simdfl.network.compiled.code import entry_point, machine_code
 from simdfl.network.compiled.kept import release
 from simdfl.network.compiled.queue import N_FAR, N_FREE_CHUNKS, N_NEAR, put
 from simdfl.network.compiled.rows import (
@@ -46,11 +46,9 @@ from simdfl.network.compiled.rows import (
     WINDOW,
 )
 from simdfl.network.links import BINARY_PLACES, EVERYWHERE, MASK, PACE
-from simdfl.network.tcp import FIRST_WINDOW, MAXIMUM_ROUNDS, MINIMUM_TIMEOUT_NS, PACKET_BYTES
+from simdfl.network.tcp import FIRST_WINDOW, MINIMUM_TIMEOUT_NS
 
-make_callable(streams, throughput)
 transmission = machine_code(links.transmission_ns)
-repair, resend_after = machine_code(tcp.repair), machine_code(tcp.resent_at)
 
 
 @machine_code
@@ -97,21 +95,6 @@ def admit(s, link, start, size, own):  # type: ignore[no-untyped-def]
 
 
 @machine_code
-def mend(s, size, span, round_trip, offset):  # type: ignore[no-untyped-def]
-    """Return the delay from lost packets, and the bytes that are sent again."""
-    packets, timeouts, delay, resent = -(-size // PACKET_BYTES), 0, 0, 0
-    for _ in range(MAXIMUM_ROUNDS):
-        offset = (offset * PACE + 30011) & MASK
-        if s.losses[offset] > packets * s.loss[1]:
-            break
-        behind = int(s.losses[offset] / s.loss[1])
-        more, timeouts = repair(behind, packets, span, round_trip, timeouts)
-        packets = max(1, int(packets * s.loss[0])) if behind > 0 else 1
-        delay, resent, span = delay + more, resent + packets, 0
-    return delay, resent * PACKET_BYTES
-
-
-@machine_code
 def ends_of(s, link):  # type: ignore[no-untyped-def]
     """Return source and target of a link."""
     return np.int64(s.ends[link, SOURCE]), np.int64(s.ends[link, TARGET])
@@ -147,11 +130,12 @@ def depart(s, now, link, message):  # type: ignore[no-untyped-def]
     s.numbers[TRANSMISSIONS] += 1
     here, there = s.hosts[source, SIDE], s.hosts[target, SIDE]
     if here != there and here != EVERYWHERE and there != EVERYWHERE:
-        start = resend_after(start, round_trip, s.numbers[HEALS])
+        start = tcp.resent_at(start, round_trip, s.numbers[HEALS])
         if start >= NEVER_NS:
             return
     if s.numbers[LOSSY]:
-        late, resent = mend(s, size, max(own, transmission(size, s.hosts[target, DOWN_PS])), round_trip, offset)
+        span = max(own, transmission(size, s.hosts[target, DOWN_PS]))
+        late, _, resent = links.draw_repairs(s.losses, s.loss[0], s.loss[1], size, span, round_trip, offset)
         count_sent(s, source, message, resent)
         s.links[link, CARRIED] += resent
         occupy(s, source, now, transmission(resent, s.hosts[source, UP_PS]))

@@ -128,6 +128,7 @@ def test_a_certificate_is_verified_against_its_folder(stored, capsys):
         pytest.param("2718c212", "clean", 0, marks=pytest.mark.extended),
         pytest.param("e16f1ee8", "clean", 0, marks=pytest.mark.extended),
         ("resolved", "clean", 0),
+        pytest.param("4af9660e", "clean", 0, marks=pytest.mark.extended),
     ],
 )
 def test_a_portable_run_is_derived_on_any_machine_and_matches_its_certificate(release, verdict, status, stored):

@@ -8,7 +8,7 @@ from simdfl.aggregation.checked_sum import Plan, as_int32, sketch
 from simdfl.kernel.actor import Life
 from simdfl.learning.optimisation.compression import bounded
 from simdfl.parameters import STAGE_S
-from simdfl.peers.behaviour import Turn, any_overrides, overrides
+from simdfl.peers.behaviour import Turn, overrides
 from simdfl.protocols.parts import part_size, split_parts
 from simdfl.protocols.verified.partitioned.messages import REPORT
 from simdfl.protocols.verified.partitioned.summing import PartitionedExchange
@@ -31,7 +31,7 @@ class DeviantPartitionedExchange(PartitionedExchange):
 
     def _totals(self, turn: Turn, plan: Plan, total: np.ndarray, receivers: list[int]) -> dict[bytes, list[int]]:
         behaviour = self._peer.behaviour
-        if not any_overrides([behaviour], "aggregate", "aggregate_for"):
+        if not (overrides(behaviour, "aggregate") or overrides(behaviour, "aggregate_for")):
             reached = [other for other in receivers if self._peer.sends_aggregate(turn, other)]
             return super()._totals(turn, plan, total, reached)
         right = plan.decode(total)

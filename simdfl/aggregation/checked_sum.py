@@ -81,13 +81,13 @@ def _compiled_bincount() -> Any:
     return np.bincount if is_off else cached_if_possible(numba.njit(_bincount, nogil=True))
 
 
-def sketch(
-    seed: bytes, values: np.ndarray, as_integers: Callable[[np.ndarray], np.ndarray] = np.asarray
-) -> np.ndarray:
-    """Return the sketch (ROWS * BUCKETS,) int64 of whole numbers (d,) of up to 33 bits.
+def sketch(seed: bytes, integers: np.ndarray) -> np.ndarray:
+    """Return the sketch (ROWS * BUCKETS,) int64 of whole numbers (d,) of up to 33 bits."""
+    return _sketch_of(seed, integers, np.asarray)
 
-    These are the `values`, or what `as_integers` makes of them, entry by entry.
-    """
+
+def _sketch_of(seed: bytes, values: np.ndarray, as_integers: Callable[[np.ndarray], np.ndarray]) -> np.ndarray:
+    """Return the sketch of what `as_integers` makes of values (d,), entry by entry."""
     matrix = _matrix(seed, len(values))
     bincount = _compiled_bincount() if len(matrix) > 1 else np.bincount  # loading numba takes a second
 
@@ -105,7 +105,7 @@ def sketch(
 def first_sketch(output: bytes, values: np.ndarray) -> bytes:
     """Return the sketch of a decoded update (d,) under the beacon output that opened its step."""
     unit = _unit_for(float(max(values.max(), -values.min())))
-    in_units = sketch(output, values, lambda piece: np.rint(piece.astype(np.float64) / unit))
+    in_units = _sketch_of(output, values, lambda piece: np.rint(piece.astype(np.float64) / unit))
     return (in_units * unit).astype("<f4").tobytes()
 
 
@@ -160,7 +160,7 @@ class Plan:
 
     def report(self, seed: bytes, place: int, values: np.ndarray) -> bytes:
         """Return a contributor's report on its update (d,)."""
-        return sketch(seed, values, partial(self.term, place)).astype("<i8").tobytes()
+        return _sketch_of(seed, values, partial(self.term, place)).astype("<i8").tobytes()
 
     def accepts(self, seed: bytes, total: np.ndarray, reports: Sequence[bytes], radius: float) -> bool:
         """Return whether the reports add up to the sketch of a sum (d,), and none pulls it too hard."""

@@ -4,15 +4,15 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.coordinatewise import Median, check_f, mean_nearest, nearest_coefficients
+from simdfl.aggregation.contract import RowRule, Tolerating
+from simdfl.aggregation.coordinatewise import Median, mean_nearest, nearest_coefficients
 from simdfl.aggregation.krum import KrumScore, lowest_of_least, rounding_errors
 from simdfl.aggregation.span import centred_gram, distances_of
 from simdfl.aggregation.weights import listening, report_by_column
 
 
 @dataclass(frozen=True)
-class Bulyan(RowRule):
+class Bulyan(Tolerating, RowRule):
     """Select n - 2 f updates by repeated Krum; per coordinate, average their n - 4 f values nearest the median.
 
     Each selection scores the updates that are left by the sum of squared distances to their m - f - 2 nearest
@@ -32,11 +32,6 @@ class Bulyan(RowRule):
     El Mhamdi, Guerraoui, Rouault, "The hidden vulnerability of distributed learning in Byzantium", ICML 2018,
     section 4.
     """
-
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""

@@ -34,8 +34,6 @@ from simdfl.aggregation.weights import (
 from simdfl.errors import UserError, has_shape, wrong_return
 from simdfl.rng import Rng
 
-PROMISES = frozenset({"order", "identical", "shift", "scale", "liars"})
-
 
 class Rule(Protocol):
     """Anything that maps rows (n, d) float32 and optional weights (n,) to (d,) float32."""
@@ -101,6 +99,17 @@ class Outcome(NamedTuple):
 
     value: np.ndarray
     memory: Any = None
+
+
+@dataclass(frozen=True)
+class Tolerating:
+    """Base of the shipped rules whose first parameter is `f`, the number of Byzantine peers to tolerate."""
+
+    f: int
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.f, int) or isinstance(self.f, bool) or self.f < 0:
+            raise UserError(f"f must be a whole number >= 0, got {self.f!r}")
 
 
 class RowRule(ABC):

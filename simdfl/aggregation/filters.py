@@ -5,8 +5,7 @@ from dataclasses import dataclass
 import numpy as np
 import scipy
 
-from simdfl.aggregation.contract import ContextRule, Outcome, RowRule, RuleContext
-from simdfl.aggregation.coordinatewise import check_f
+from simdfl.aggregation.contract import ContextRule, Outcome, RowRule, RuleContext, Tolerating
 from simdfl.aggregation.rows import present_rows
 from simdfl.aggregation.span import (
     about_centre,
@@ -24,7 +23,7 @@ NEGLIGIBLE = 1e-12  # a weight below this part of a row is none
 
 
 @dataclass(frozen=True)
-class MoNNA(RowRule):
+class MoNNA(Tolerating, RowRule):
     """Mean of the n - f updates nearest to a pivot update, the pivot among them.
 
     The paper's pivot is the aggregating peer's own vector; for a server it is the update of the peer `pivot`,
@@ -46,11 +45,10 @@ class MoNNA(RowRule):
 
     breaks = frozenset({"order", "liars"})
 
-    f: int
     pivot: int = 0
 
     def __post_init__(self) -> None:
-        check_f(self.f)
+        super().__post_init__()
         if not isinstance(self.pivot, int) or self.pivot < 0:
             raise UserError(f"monna needs a pivot >= 0, got {self.pivot!r}")
 
@@ -62,7 +60,7 @@ class MoNNA(RowRule):
 
 
 @dataclass(frozen=True)
-class ComparativeElimination(RowRule):
+class ComparativeElimination(Tolerating, RowRule):
     """CGE: mean of the n - f updates with the least Euclidean norms.
 
     The paper adds them up; the mean differs by the factor n - f alone. Ties go to the lowest index. Breakdown:
@@ -81,11 +79,6 @@ class ComparativeElimination(RowRule):
 
     breaks = frozenset({"shift"})
 
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
-
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         shortest = np.argsort(row_norms(rows), kind="stable")
@@ -93,7 +86,7 @@ class ComparativeElimination(RowRule):
 
 
 @dataclass(frozen=True)
-class CovarianceFilter(RowRule):
+class CovarianceFilter(Tolerating, RowRule):
     """CAF: weigh updates down along the direction of greatest variance; keep the mean where that is least.
 
     Start with weights c_i = 1. While their sum exceeds n - 2 f: take the greatest eigenvalue of the weighted
@@ -111,11 +104,6 @@ class CovarianceFilter(RowRule):
     Allouah, Guerraoui, Stephan, "Towards trustworthy federated learning with untrusted participants", ICML 2025,
     section 4 (covariance bound-agnostic filter).
     """
-
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -144,7 +132,7 @@ def filter_weights(gram: np.ndarray, f: int) -> np.ndarray:
 
 
 @dataclass(frozen=True)
-class DivideAndConquer(ContextRule):
+class DivideAndConquer(Tolerating, ContextRule):
     """DnC: drop, several times over, the updates that stand out along the greatest variance of some coordinates.
 
     Each of `iterations` times, `sample` coordinates are drawn, the updates are centred on their mean there, and
@@ -169,13 +157,12 @@ class DivideAndConquer(ContextRule):
 
     breaks = frozenset({"liars"})
 
-    f: int
     iterations: int = 1
     sample: int = 10_000
     factor: float = 1.0
 
     def __post_init__(self) -> None:
-        check_f(self.f)
+        super().__post_init__()
         if self.iterations < 1 or self.sample < 1 or not 0 <= self.factor < np.inf:
             raise UserError(
                 "dnc needs iterations >= 1, sample >= 1 and factor >= 0, "

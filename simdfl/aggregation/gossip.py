@@ -8,8 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.aggregation.contract import Rule, aggregate
-from simdfl.aggregation.coordinatewise import check_f
+from simdfl.aggregation.contract import Rule, Tolerating, aggregate
 from simdfl.aggregation.mixing import AdaptiveSelfCentredClip, Mixing, SelfCentredClip
 from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
 from simdfl.aggregation.rules import BASES, PRE_AGGREGATORS, RULES, make_rule
@@ -19,7 +18,7 @@ from simdfl.plugins.registry import bind, check_methods, find, is_own, parameter
 
 
 @dataclass(frozen=True)
-class NeighbourTrimmedMean(GossipRule):
+class NeighbourTrimmedMean(Tolerating, GossipRule):
     """BRIDGE-T: in each coordinate the mean of the own value and the neighbours' but the `f` least and greatest.
 
     The own value is never trimmed; mixing weights are not used. If at most 2 f neighbours are present the peer
@@ -35,11 +34,6 @@ class NeighbourTrimmedMean(GossipRule):
     Fang, Yang, Bajwa, "BRIDGE: Byzantine-resilient decentralized gradient descent", IEEE TSIPN 8, 2022, section
     III (BRIDGE-T).
     """
-
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
 
     def mix(
         self, own: np.ndarray, neighbours: np.ndarray, weights: np.ndarray, context: GossipContext

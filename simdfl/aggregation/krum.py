@@ -9,8 +9,7 @@ from typing import Literal
 
 import numpy as np
 
-from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.coordinatewise import check_f
+from simdfl.aggregation.contract import RowRule, Tolerating
 from simdfl.aggregation.span import centred_gram, distances_of
 from simdfl.aggregation.weights import mean_of_kept, report
 from simdfl.errors import UserError, unknown_name
@@ -39,7 +38,7 @@ def lowest_of_least(scores: np.ndarray, errors: np.ndarray) -> int:
 
 
 @dataclass(frozen=True)
-class KrumScore:
+class KrumScore(Tolerating):
     """How a row is scored: the sum of the distances to its nearest rows.
 
     Parameters
@@ -55,13 +54,12 @@ class KrumScore:
         Whether distances are squared, as in the paper.
     """
 
-    f: int
     neighbours: Neighbours = "n-f-2"
     counts_self: bool = False
     squared: bool = True
 
     def __post_init__(self) -> None:
-        check_f(self.f)
+        super().__post_init__()
         if self.neighbours not in NEIGHBOURS:
             raise unknown_name("aggregation.neighbours", self.neighbours, NEIGHBOURS)
         if not isinstance(self.counts_self, bool) or not isinstance(self.squared, bool):

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 import networkx as nx
 import numpy as np
 
-from simdfl.aggregation.coordinatewise import check_f
+from simdfl.aggregation.contract import Tolerating
 from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
 from simdfl.aggregation.span import clip_factors, combine_rows, row_norms
 from simdfl.errors import UserError
@@ -61,7 +61,7 @@ class SelfCentredClip(GossipRule):
 
 
 @dataclass(frozen=True)
-class AdaptiveSelfCentredClip(GossipRule):
+class AdaptiveSelfCentredClip(Tolerating, GossipRule):
     """ClippedGossip with ``tau = sqrt(sum_j w_j ||x_j - x_i||² / delta)`` over the neighbours held honest.
 
     The paper sums over honest neighbours, whom nobody knows: here all but the `f` furthest, of equally far ones
@@ -76,11 +76,6 @@ class AdaptiveSelfCentredClip(GossipRule):
     ----------
     He, Karimireddy, Jaggi, arXiv 2202.01545, 2022, section 4, theorem III (choice of the radius).
     """
-
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
 
     def mix(
         self, own: np.ndarray, neighbours: np.ndarray, weights: np.ndarray, context: GossipContext

@@ -12,11 +12,11 @@ from simdfl.aggregation.contract import (
     Outcome,
     Rule,
     RuleContext,
+    Tolerating,
     aggregate,
     needs_all_rows,
     needs_root,
 )
-from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.rows import count_rows, is_usable
 from simdfl.aggregation.span import (
     about_centre,
@@ -51,7 +51,7 @@ class PreAggregator(ABC):
 
 
 @dataclass(frozen=True)
-class NearestNeighbourMixing(PreAggregator):
+class NearestNeighbourMixing(Tolerating, PreAggregator):
     """NNM: replace every update by the mean of the n - f updates nearest to it, itself among them.
 
     Makes rules optimal under heterogeneous data for f < n/2. Ties go to the lowest index.
@@ -66,11 +66,6 @@ class NearestNeighbourMixing(PreAggregator):
     Allouah, Farhadkhani, Guerraoui, Gupta, Pinot, Stephan, "Fixing by mixing", AISTATS 2023, section 3,
     algorithm 2.
     """
-
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
 
     def prepare(self, rows: np.ndarray, context: RuleContext) -> np.ndarray:
         """Map (m, d) to (m, d)."""
@@ -153,7 +148,7 @@ class StaticClip(PreAggregator):
 
 
 @dataclass(frozen=True)
-class AdaptiveClip(PreAggregator):
+class AdaptiveClip(Tolerating, PreAggregator):
     """ARC: shorten the k longest updates to the norm of the next longest, ``k = floor(2 (f / n) (n - f))``.
 
     Keeps the robustness of the rule that follows, and bounds every update by an honest one's length. For n = 1
@@ -171,11 +166,6 @@ class AdaptiveClip(PreAggregator):
     """
 
     breaks = frozenset({"shift"})
-
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
 
     def prepare(self, rows: np.ndarray, context: RuleContext) -> np.ndarray:
         """Map (m, d) to (m, d)."""

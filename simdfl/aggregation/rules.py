@@ -203,8 +203,7 @@ def make_rule(
         return found
     if is_function:
         return as_rule(found, params, b, where)
-    rule: Rule = _make(name, found, params, n, b, where)
-    return rule
+    return _make(name, found, params, n, b, where)
 
 
 def _pre_aggregated(

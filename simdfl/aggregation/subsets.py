@@ -5,14 +5,13 @@ Gram matrix only. The minimum is exact; a search that would take too long is ref
 """
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import combinations, islice
+from itertools import batched, combinations
 
 import numpy as np
 
-from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.coordinatewise import check_f
+from simdfl.aggregation.contract import RowRule, Tolerating
 from simdfl.aggregation.cover import smallest_diameter
 from simdfl.aggregation.span import centred_gram, squared_distances
 from simdfl.aggregation.weights import mean_of_kept
@@ -24,7 +23,7 @@ CURE = "use fewer peers, a smaller f, or multi_krum or nnm with mean, which appr
 
 
 @dataclass(frozen=True)
-class MinimumDiameterAveraging(RowRule):
+class MinimumDiameterAveraging(Tolerating, RowRule):
     """MDA: mean of the n - f updates whose greatest pairwise distance is least.
 
     Found by branching (see ``cover``), refused where that takes too long. Among sets of equal diameter the one
@@ -42,18 +41,13 @@ class MinimumDiameterAveraging(RowRule):
     2.2; after Rousseeuw, "Multivariate estimation with high breakdown point", 1985.
     """
 
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
-
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         return mean_of_kept(rows, smallest_diameter(squared_distances(rows), min(self.f, len(rows) - 1)))
 
 
 @dataclass(frozen=True)
-class MinimumVarianceAveraging(RowRule):
+class MinimumVarianceAveraging(Tolerating, RowRule):
     """MVA: mean of the n - f updates with the least total variance, that is sum of squared pairwise distances.
 
     Of equal sets the first in the order of the updates is taken. Breakdown: f < n/2. All sets are tried, at most
@@ -70,11 +64,6 @@ class MinimumVarianceAveraging(RowRule):
     momentums", ICML 2022, section 4 (minimum variance averaging).
     """
 
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
-
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         squares = squared_distances(rows)
@@ -88,7 +77,7 @@ class MinimumVarianceAveraging(RowRule):
 
 
 @dataclass(frozen=True)
-class SmallestEigenvalueAveraging(RowRule):
+class SmallestEigenvalueAveraging(Tolerating, RowRule):
     """SMEA: mean of the n - f updates whose empirical covariance has the smallest greatest eigenvalue.
 
     The covariance is taken about the set's own mean; its non-zero eigenvalues are those of the set's centred Gram
@@ -105,11 +94,6 @@ class SmallestEigenvalueAveraging(RowRule):
     Allouah, Guerraoui, Gupta, Pinot, Stephan, "On the privacy-robustness-utility trilemma in distributed
     learning", ICML 2023, section 4 (smallest maximum eigenvalue averaging).
     """
-
-    f: int
-
-    def __post_init__(self) -> None:
-        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -133,15 +117,9 @@ def _least(name: str, m: int, f: int, spread: Callable[[np.ndarray], np.ndarray]
             f"{name} would try {total:,} sets of {size} among {m} rows, allowed are {MOST_SUBSETS:,}; {CURE}"
         )
     best, least = np.arange(size), np.inf
-    for subsets in _chunks(m, size):
+    for subsets in map(np.array, batched(combinations(range(m), size), CHUNK, strict=False)):
         values = spread(subsets)
         at = int(values.argmin())
         if values[at] < least:
             best, least = subsets[at], float(values[at])
     return best
-
-
-def _chunks(m: int, size: int) -> Iterator[np.ndarray]:
-    every = combinations(range(m), size)
-    while chunk := list(islice(every, CHUNK)):
-        yield np.array(chunk)

@@ -11,7 +11,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from simdfl.aggregation import RULES, Krum, NoUsableRowsError, make_rule
-from simdfl.aggregation.contract import PROMISES
 from simdfl.errors import UserError
 from simdfl.rng import Rng
 
@@ -117,7 +116,7 @@ def test_liars_cannot_carry_the_result_away(name, seed, scale):
 def test_a_promise_said_to_be_broken_is_broken(name):
     """Nobody claims an exemption without need: some draw shows each broken promise."""
     rule = make(name)
-    assert rule.breaks <= PROMISES
+    assert rule.breaks <= {"order", "identical", "shift", "scale", "liars"}
     shown: set[str] = set()
     for seed in range(20):
         if rule.breaks <= shown:

@@ -6,6 +6,7 @@ from typing import Any
 import numpy as np
 
 from adversaries.checks import require, require_positive
+from adversaries.crowd import fixed_direction
 from adversaries.targets import draw_victims
 from simdfl.peers.behaviour import Byzantine, ShiftOracle, Turn
 
@@ -25,7 +26,7 @@ class CoveredShift(Byzantine):
         """Return the shifted partition (d_part,)."""
         if not self.is_attacking(turn.step) or not self._accomplices("covering", turn.step):
             return value
-        direction = self._direction(turn.peer, len(value))
+        direction = fixed_direction(self.coalition, "aggregation_shift", turn.peer, size=len(value))
         length = self._length(turn, value, direction)
         if length == 0.0:
             return value
@@ -53,16 +54,7 @@ class CoveredShift(Byzantine):
 
     def _accomplices(self, role: str, step: int) -> set[int]:
         """Return the set, shared by the coalition, of who has this role in this step."""
-        found: set[int] = self.coalition.once(("aggregation_shift", role, step), set)
-        return found
-
-    def _direction(self, peer: int, size: int) -> np.ndarray:
-        def draw() -> np.ndarray:
-            vector = self.coalition.rng.stream("aggregation_shift", peer, size).standard_normal(size)
-            return vector / np.linalg.norm(vector)
-
-        direction: np.ndarray = self.coalition.once(("aggregation_shift", "direction", peer, size), draw)
-        return direction
+        return self.coalition.once(("aggregation_shift", role, step), set)
 
 
 class AggregationShift(CoveredShift):

@@ -138,8 +138,7 @@ class Neurotoxin(Backdoor):
 
     def _first_strike(self, turn: Turn) -> int:
         """Return the step of this peer's first poisoned gradient, which is this one unless it has struck."""
-        step: int = self.coalition.notes.setdefault(("first strike", turn.peer), turn.step)
-        return step
+        return self.coalition.notes.setdefault(("first strike", turn.peer), turn.step)
 
     def _busy(self, turn: Turn) -> np.ndarray:
         mean = np.abs(mean_of(turn.honest_gradients(self.coalition)))

@@ -31,8 +31,7 @@ def shared(coalition: Coalition, key: tuple[Any, ...], compute: Callable[[], np.
         vector.flags.writeable = False
         return vector
 
-    vector: np.ndarray = coalition.once(key, freeze)
-    return vector
+    return coalition.once(key, freeze)
 
 
 def settings(attack: Behaviour) -> tuple[Any, ...]:
@@ -146,3 +145,9 @@ def squared_distances(gram: np.ndarray) -> np.ndarray:
 def unit(vector: np.ndarray) -> np.ndarray:
     """Return a vector at length 1; zero stays zero."""
     return vector / max(float(np.linalg.norm(vector)), TINY)
+
+
+def fixed_direction(coalition: Coalition, name: str, *parts: int, size: int) -> np.ndarray:
+    """Return a random unit vector (size,) float64, which is the same for the coalition and the whole run."""
+    key = (name, *parts, size)
+    return coalition.once(key, lambda: unit(coalition.rng.stream(*key).standard_normal(size)))

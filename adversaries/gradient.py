@@ -6,7 +6,7 @@ from typing import Any
 import numpy as np
 
 from adversaries.checks import require, require_count, require_positive
-from adversaries.crowd import mean_of, settings, shared
+from adversaries.crowd import fixed_direction, mean_of, settings, shared
 from adversaries.targets import draw_victims
 from simdfl.peers.behaviour import Byzantine, Turn
 
@@ -68,12 +68,8 @@ class RandomDirection(Byzantine):
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return scale times the coalition's direction (d,)."""
-        size = len(turn.own_gradient())
-        return self.scale * self.coalition.once(("random_direction", size), lambda: self._draw(size))
-
-    def _draw(self, size: int) -> np.ndarray:
-        vector = self.coalition.rng.stream("random_direction", size).standard_normal(size)
-        return (vector / np.linalg.norm(vector)).astype(np.float32)
+        direction = fixed_direction(self.coalition, "random_direction", size=len(turn.own_gradient()))
+        return self.scale * direction.astype(np.float32)
 
 
 class DelayedGradient(Byzantine):

@@ -5,18 +5,8 @@ from typing import Any
 import numpy as np
 
 from adversaries.checks import require, require_positive, require_share
-from adversaries.crowd import CrowdAttack, mean_of, moments, settings, unit
-from simdfl.peers.behaviour import Byzantine, Coalition, Turn
-
-
-def fixed_direction(coalition: Coalition, name: str, size: int) -> np.ndarray:
-    """Return one random unit vector (d,) float64 for the coalition and the run."""
-
-    def draw() -> np.ndarray:
-        return unit(coalition.rng.stream(name, size).standard_normal(size))
-
-    direction: np.ndarray = coalition.once((name, size), draw)
-    return direction
+from adversaries.crowd import CrowdAttack, fixed_direction, mean_of, moments, settings, unit
+from simdfl.peers.behaviour import Byzantine, Turn
 
 
 class RelocatedOrthogonal(CrowdAttack):
@@ -64,7 +54,7 @@ class RelocatedOrthogonal(CrowdAttack):
         notes[settings(self)] = mean
         reference = self.relocation * last + (1.0 - self.relocation) * mean
         along = unit(reference)
-        drawn = fixed_direction(self.coalition, "rop", len(mean))
+        drawn = fixed_direction(self.coalition, "rop", size=len(mean))
         across = unit(drawn - (drawn @ along) * along)
         angle = np.deg2rad(self.angle_deg)
         turned = np.cos(angle) * along + np.sin(angle) * across
@@ -132,5 +122,5 @@ class SlowDrift(Byzantine):
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the own gradient, pushed (d,)."""
         gradient = turn.own_gradient().astype(np.float64)
-        push = fixed_direction(self.coalition, "slow_drift", len(gradient))
+        push = fixed_direction(self.coalition, "slow_drift", size=len(gradient))
         return gradient + self.relative * float(np.linalg.norm(gradient)) * push

@@ -429,7 +429,8 @@ class Training:
     def _apply(self, state: ModelState, aggregate: np.ndarray) -> ModelState:
         for witness in self.witnesses:
             witness.confirm()
-        return self.make_state(*self.optimiser.update(state.params, state.opt_state, aggregate))
+        forecast = [self.forecast(state)] if self.overlaps else []
+        return self.make_state(*self.optimiser.update(state.params, state.opt_state, aggregate, *forecast))
 
     def evaluate(self, state: ModelState) -> Evaluation:
         """Return accuracy and loss on the test records."""

@@ -41,11 +41,15 @@ class Forecasting(Optimiser):
         return super().update(params, state.of_rule, state.last_aggregate)[0]
 
     def update(
-        self, params: np.ndarray, state: ForecastState, gradient: np.ndarray
+        self, params: np.ndarray, state: ForecastState, gradient: np.ndarray, start: np.ndarray | None = None
     ) -> tuple[np.ndarray, ForecastState]:
-        """Return parameters (d,) float32, read-only, and the state after one step along `gradient` (d,)."""
+        """Return parameters (d,) float32, read-only, and the state after one step along `gradient` (d,).
+
+        A caller that has the :meth:`forecast` of this state gives it as `start`.
+        """
         moved, of_rule = super().update(params, state.of_rule, gradient)
-        return moved, ForecastState(self.forecast(params, state), np.array(gradient, np.float32), of_rule)
+        start = self.forecast(params, state) if start is None else start
+        return moved, ForecastState(start, np.array(gradient, np.float32), of_rule)
 
 
 def starting_weights(params: np.ndarray, state: OptState) -> np.ndarray:

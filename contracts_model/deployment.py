@@ -12,7 +12,7 @@ from contracts_model.host import Host
 from contracts_model.runtime import Context, Contract, Event, Revert, Wallets
 from contracts_model.storage import Machine
 from contracts_model.terms import Terms
-from contracts_model.treasury import VAULT, Treasury
+from contracts_model.treasury import Treasury
 
 SELECTOR_BYTES = 4
 
@@ -260,19 +260,6 @@ class Deployment:
 
     def _note_result(self, value: Any) -> None:
         """Take note of what a transaction's function has returned; no shipped contract's sender reads that."""
-
-    def check_conservation(self) -> None:
-        """Check that no wei appeared or vanished.
-
-        Raises
-        ------
-        AssertionError
-            If balances and bookings disagree.
-        """
-        total = sum(self.wallets.balances.values())
-        assert total == self.minted_wei, f"{total} wei exist, {self.minted_wei} were minted"
-        held = self.treasury.held_wei()
-        assert self.wallets.of(VAULT) == held, f"the vault holds {self.wallets.of(VAULT)}, books say {held}"
 
 
 def _externals(contract: type[Contract]) -> Iterator[tuple[str, Any]]:

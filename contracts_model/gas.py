@@ -99,7 +99,6 @@ class State(Protocol):
 
     def restore(self, values: Mapping[Any, Any]) -> None:
         """Give entries back the values they had."""
-        ...
 
 
 @dataclass(eq=False, slots=True)

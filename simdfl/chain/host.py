@@ -13,6 +13,9 @@ from simdfl.support.memo import Memo
 class ChainHost(ProofPrices):
     """Implements :class:`contracts_model.host.Host` over :mod:`simdfl.crypto`."""
 
+    sha256 = staticmethod(sha256)
+    recover_signer = staticmethod(recover)
+
     def __init__(self, scheme: RandomBeacon) -> None:
         super().__init__(scheme)
         self._keccak = Memo(1 << 10)
@@ -42,17 +45,9 @@ class ChainHost(ProofPrices):
         secret = self._scheme.recover_secret(context, receivers, threshold, transcript, shares, coordinate)
         return None if secret == self._neutral else secret
 
-    def sha256(self, data: bytes) -> bytes:
-        """Return the SHA-256 digest."""
-        return sha256(data)
-
     def keccak256(self, data: bytes) -> bytes:
         """Return the Keccak-256 digest; remembered, since selectors are asked for again and again."""
         return self._keccak.get(data, lambda: keccak256(data))
-
-    def recover_signer(self, digest: bytes, signature: bytes) -> bytes | None:
-        """Return the signer's address, or None."""
-        return recover(digest, signature)
 
     def verify_path(self, root: bytes, leaf: bytes, index: int, size: int, path: Sequence[bytes]) -> bool:
         """Check a Merkle opening."""

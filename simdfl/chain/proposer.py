@@ -20,19 +20,15 @@ class Chooser(Protocol):
 
     def accomplices(self) -> frozenset[int]:
         """Return one's coalition."""
-        ...
 
     def includes(self, step: int, sender: int, function: str) -> bool:
         """Return whether to include a peer's transaction."""
-        ...
 
     def front_runs(self, step: int, function: str) -> bool:
         """Return whether to front-run a transaction with an own copy."""
-        ...
 
     def puts_last(self, step: int, sender: int, function: str) -> bool:
         """Return whether to order a peer's transaction last."""
-        ...
 
 
 class Signer(Protocol):

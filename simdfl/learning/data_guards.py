@@ -164,8 +164,7 @@ def _hashes(rows: np.ndarray) -> np.ndarray:
     """Return a 64-bit hash of each row (k, d)."""
     bits = np.ascontiguousarray(rows, np.float32).view(np.uint32)
     factors = Rng(0).stream("data-hash").integers(2**64, size=rows.shape[1], dtype=np.uint64)
-    hashes: np.ndarray = np.einsum("kd,d->k", bits, factors)
-    return hashes
+    return np.einsum("kd,d->k", bits, factors)
 
 
 def _occurrences(ascending: np.ndarray, values: np.ndarray) -> np.ndarray:

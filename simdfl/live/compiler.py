@@ -69,11 +69,10 @@ def _compile(path: Path, optimise: str) -> dict[str, Any]:
     from vyper.compiler.input_bundle import FilesystemInputBundle
     from vyper.compiler.settings import OptimizationLevel, Settings
 
-    made: dict[str, Any] = vyper.compile_code(
+    return vyper.compile_code(
         path.read_text(encoding="utf-8"),
         contract_path=path,
         input_bundle=FilesystemInputBundle([path.parent]),
         output_formats=["bytecode", "bytecode_runtime", "abi", "layout"],
         settings=Settings(evm_version="prague", optimize=OptimizationLevel.from_string(optimise)),
     )
-    return made

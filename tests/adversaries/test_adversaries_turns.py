@@ -14,6 +14,7 @@ from simdfl.scenario import loads
 from simdfl.simulation import RunResult, World, build
 from simdfl.simulation.assembly.turns import make_changes
 from simdfl.testing import make_coalition, make_turn
+from tests.support.conservation import check_conservation
 
 RUN = """
 name: turning
@@ -77,7 +78,7 @@ def test_the_past_of_a_turn_is_the_same_block_for_block(names):
     assert opening(new, STEP) == last
     hashes = [[block.hash for block in world.chain.blocks[:last]] for world in (old, new)]
     assert hashes[0] == hashes[1]
-    new.chain.job.check_conservation()
+    check_conservation(new.chain.job)
     assert [(row["became"], row["turned_step"]) for row in result.peers[1 : len(names) + 1]] == [
         (name, STEP) for name in names
     ]

@@ -29,7 +29,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from simdfl.aggregation import metropolis_weights
-from simdfl.learning.engine.kernels import cross_entropy
+from simdfl.learning.engine.kernels import training_loss
 from simdfl.learning.sampling import batch_indices
 from simdfl.scenario import loads
 from simdfl.simulation import World, build
@@ -75,7 +75,7 @@ def hand_written(world: World, chunk: int | None, is_dense: bool) -> tuple[np.nd
     data, labels = jax.device_put((dataset.x_train, dataset.y_train))
 
     def of_one(params: jax.Array, rows: jax.Array, data: jax.Array, labels: jax.Array) -> jax.Array:
-        parts = jax.grad(partial(cross_entropy, model))(model.unflatten(params), data[rows], labels[rows])
+        parts = jax.grad(partial(training_loss, model))(model.unflatten(params), data[rows], labels[rows])
         return jnp.concatenate([part.reshape(-1) for part in parts])
 
     @partial(jax.jit, donate_argnums=(0, 1))

@@ -24,7 +24,7 @@ from byzfl_parts import load_byzfl, make_client
 
 from simdfl.data.dataset import Dataset
 from simdfl.learning.engine.gradients import GradientEngine
-from simdfl.learning.engine.kernels import cross_entropy
+from simdfl.learning.engine.kernels import training_loss
 from simdfl.learning.models import MODELS
 from simdfl.learning.sampling import batch_indices
 from simdfl.rng import Rng
@@ -56,7 +56,7 @@ def hand_written(engine: GradientEngine, width: int) -> Callable[[np.ndarray, li
     @jax.jit
     def chunk(params: jax.Array, x: jax.Array, y: jax.Array, indices: jax.Array) -> jax.Array:
         def one(flat: jax.Array, chosen: jax.Array) -> jax.Array:
-            return cross_entropy(model, model.unflatten(flat), x[chosen], y[chosen])
+            return training_loss(model, model.unflatten(flat), x[chosen], y[chosen])
 
         return jax.vmap(jax.grad(one), in_axes=(None, 0))(params, indices)
 

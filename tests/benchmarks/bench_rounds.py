@@ -20,7 +20,7 @@ import optax
 from bench_learning import CASES, records
 
 from simdfl.learning.engine.gradients import GradientEngine
-from simdfl.learning.engine.kernels import cross_entropy
+from simdfl.learning.engine.kernels import training_loss
 from simdfl.learning.engine.local_steps import make_local_steps
 from simdfl.learning.models import MODELS
 from simdfl.learning.sampling import batch_indices
@@ -39,7 +39,7 @@ def hand_written(engine: GradientEngine, steps: int) -> Work:
     def step(params: jax.Array, states: object, indices: jax.Array) -> tuple[jax.Array, object]:
         def one(flat: jax.Array, state: object, chosen: jax.Array) -> tuple[jax.Array, object]:
             def loss(flat: jax.Array) -> jax.Array:
-                return cross_entropy(model, model.unflatten(flat), x[chosen], y[chosen])
+                return training_loss(model, model.unflatten(flat), x[chosen], y[chosen])
 
             change, state = rule.update(jax.grad(loss)(flat), state, flat)
             return flat + change, state

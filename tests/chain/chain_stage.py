@@ -19,6 +19,7 @@ from simdfl.crypto.signatures import Keypair
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
 from simdfl.rng import Rng
+from tests.support.conservation import check_conservation
 
 GWEI = 10**9
 RICH = 10**18
@@ -89,6 +90,6 @@ class ChainStage:
     def run(self, until_s: float) -> list[list[tuple[int, int]]]:
         """Return by block the (sender, nonce) of what was included."""
         self.env.run(until_s)
-        self.job.check_conservation()
+        check_conservation(self.job)
         members = {k.address: peer for peer, k in enumerate(self.keys)}
         return [[(members[r.sender], r.nonce) for r in block.receipts] for block in self.chain.blocks]

@@ -17,6 +17,7 @@ from simdfl.chain.sources import Found, Poisson
 from simdfl.rng import Rng
 from simdfl.scenario import loads
 from simdfl.simulation import build
+from tests.support.conservation import check_conservation
 
 # ---- the tree
 
@@ -178,7 +179,7 @@ def test_a_run_with_forks_ends_in_the_model_of_the_run_without():
     assert np.array_equal(result.params, plain.params)
     assert [(r["peer"], r["kind"]) for r in result.removals] == [(r["peer"], r["kind"]) for r in plain.removals]
     assert result.removals
-    world.chain.job.check_conservation()
+    check_conservation(world.chain.job)
     assert (result.summary["reorganisations"], result.summary["stale_blocks"]) == (4, 9)
 
 

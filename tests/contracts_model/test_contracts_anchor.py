@@ -17,6 +17,7 @@ from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
+from tests.support.conservation import check_conservation
 from tests.support.contract_stage import DEPOSIT, POT, Stage, h, make_terms
 
 WINDOW_S, GAS_LIMIT = 100, 8_000_000
@@ -40,7 +41,7 @@ class Base:
     def call(self, who: int | bytes, where: str, *args: Any, value: int = 0) -> Outcome:
         sender = who if isinstance(who, bytes) else self.keys[who].address
         outcome = self.job.execute(Call(sender, *where.split("."), args, value), self.now, GAS_LIMIT)
-        self.job.check_conservation()
+        check_conservation(self.job)
         return outcome
 
     def do(self, who: int, function: str, *args: Any, value: int = 0) -> list[str]:

@@ -9,6 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from contracts_model import Call, Finding, Phase
 from simdfl.crypto.signatures import Keypair
+from tests.support.conservation import check_conservation
 from tests.support.contract_stage import DEPOSIT, PHASE_S, POT, Stage, h
 
 STRANGER = Keypair.from_seed(h("stranger")).address
@@ -94,7 +95,7 @@ class Anarchy(RuleBasedStateMachine):
     @invariant()
     def money_is_conserved(self):
         if hasattr(self, "stage"):
-            self.stage.job.check_conservation()
+            check_conservation(self.stage.job)
 
     @invariant()
     def every_wei_can_be_told_from_the_events(self):

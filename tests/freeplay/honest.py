@@ -23,6 +23,7 @@ from tests.freeplay.campaign import Player, Violation
 from tests.freeplay.comings import Comings, Planted
 from tests.freeplay.contract_play import BASE_FEE_WEI, BLOCK_S, ContractPlay, Duty
 from tests.freeplay.witness import Witness
+from tests.support.conservation import check_conservation
 from tests.support.contract_stage import DEPOSIT, REWARD, Stage, h
 
 PHASE_S = 40 * BLOCK_S
@@ -393,7 +394,7 @@ class HonestSide:
         self.calls += 1
         self.witness.is_deserted = self.all_are_silent
         self.stage.log.extend(events)
-        self.job.check_conservation()
+        check_conservation(self.job)
         if outcome.succeeded:
             self._note(peer, call)
         if peer in self.honest:

@@ -29,6 +29,7 @@ from tests.freeplay.pace import Pace
 from tests.freeplay.peer_twins import add_twin
 from tests.freeplay.surroundings import Surroundings
 from tests.freeplay.witness import Witness
+from tests.support.conservation import check_conservation
 from tests.support.odd_messages import made_up
 
 LONGEST_S = 20_000
@@ -171,7 +172,7 @@ def whole_world(player: Player, pauses: bool = False, has_sums: bool = False, ha
     witness.at_the_end()
     check_aggregates(world, kind.liars)
     for each in world.chains.all:
-        each.job.check_conservation()
+        check_conservation(each.job)
     if chain.job.ledger.phase() != Phase.DONE:
         raise Violation("L1", f"the job ends with: {result.outcome}")
     for step in result.steps:

@@ -57,6 +57,6 @@ def test_parameters_of_peers_take_five_quarters_of_their_size():
 
     before = device.memory_stats()["bytes_in_use"]
     states = OwnStates(own_rows(n), d, 16, [device])
-    states.array.block_until_ready()
+    jax.block_until_ready(states._shards)
     grown = device.memory_stats()["bytes_in_use"] - before
     assert 1.25 * 4 * n * d <= grown < 1.3 * 4 * n * d

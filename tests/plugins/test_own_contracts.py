@@ -7,6 +7,7 @@ from contracts_model.abi import AbiError, Address, Bytes32, Int, Uints, decode, 
 from contracts_model.runtime import Contract, external, payable, require
 from simdfl.errors import UserError
 from simdfl.protocols.node import Node
+from tests.support.conservation import check_conservation
 from tests.support.nodes import run, world_of
 
 N, STEPS = 4, 3
@@ -161,7 +162,7 @@ def test_money_and_plain_attributes_change_only_if_a_call_succeeds(succeeds):
     _, job = banking(2, succeeds)
     assert job.contracts["bank"].balance_wei() == succeeds * N * (10 - 3)
     assert len(job.contracts["bank"].kept["calls"]) == succeeds * N * 2
-    job.check_conservation()
+    check_conservation(job)
 
 
 def test_a_new_plain_entry_costs_a_cold_storage_slot():

@@ -10,6 +10,7 @@ from contracts_model.gas import TX_GAS_CAP
 from simdfl.protocols.node import Compiled
 from simdfl.simulation.setups.node_chain import make_deployment
 from simdfl.units import ETHER
+from tests.support.conservation import check_conservation
 
 pytest.importorskip("eth", reason="needs the extra compiled")
 
@@ -45,7 +46,7 @@ class Stage:
         call = Call(ALICE, to or self.first, function, args, value_wei)
         outcome = self.job.execute(call, 12 * self.number, gas_limit)
         self.job.close_block(self.number)
-        self.job.check_conservation()
+        check_conservation(self.job)
         return outcome
 
     def read(self, function, *args, to=None, after=None):

@@ -16,6 +16,7 @@ from contracts_model.terms import ENDED
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.signatures import Keypair
+from tests.support.conservation import check_conservation
 
 DEPOSIT, REWARD, POT = 1_000_000, 10_000, 10_000_000
 GAS_LIMIT = 16_000_000
@@ -83,7 +84,7 @@ class Stage:
         back_wei = sum(event.fields["amount"] for event in outcome.events if event.name == "Refunded")
         if back_wei:
             self.refunds.append((where, outcome.gas_used, back_wei // self.base_fee_wei))
-        self.job.check_conservation()
+        check_conservation(self.job)
         return outcome
 
     def do(self, who: int | bytes, where: str, *args, value: int = 0) -> list[str]:

@@ -18,6 +18,7 @@ from simdfl.peers.behaviour import Byzantine
 from simdfl.scenario import loads
 from simdfl.scenario.contract_terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
+from tests.support.conservation import check_conservation
 
 SMALL = """
 name: small
@@ -68,7 +69,7 @@ def run_small(*overrides: str, seed: int = 1) -> tuple[World, RunResult]:
     world = build_small(*overrides, seed=seed)
     result = world.run()
     if world.chain is not None:
-        world.chain.job.check_conservation()
+        check_conservation(world.chain.job)
     return world, result
 
 

@@ -56,8 +56,7 @@ def raw_bytes(values: Sequence[Any], where: str) -> bytes:
 
 def as_address(value: Any, addresses: Mapping[str, bytes]) -> bytes:
     """Return an address that is given as an argument of that type; an AbiError if it is none."""
-    address: bytes = _scalar("address", value, "address", addresses)
-    return address
+    return _scalar("address", value, "address", addresses)
 
 
 def _fields(parameters: Sequence[Entry], values: Any, where: str, addresses: Mapping[str, bytes]) -> list[Any]:

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import count
 from typing import Literal
 
 import numpy as np
@@ -68,9 +69,7 @@ class Rollup(BlockSource):
 
     def found(self, rng: np.random.Generator) -> Iterator[Found]:
         """Yield a block every slot."""
-        slot = 0
-        while True:
-            slot += 1
+        for slot in count(1):
             yield Found(slot * self.block_time_s)
 
     def settled_at(self, at_s: float) -> float:

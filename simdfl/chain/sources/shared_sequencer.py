@@ -10,6 +10,7 @@ import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import count
 from typing import Literal
 
 import numpy as np
@@ -133,9 +134,7 @@ class SharedSequencer(BlockSource):
     def found(self, rng: np.random.Generator) -> Iterator[Found]:
         """Yield the slots that are not left empty; nothing is drawn but by the published seed."""
         leaves_empty = self.acts == "empty"
-        slot = 0
-        while True:
-            slot += 1
+        for slot in count(1):
             if not (leaves_empty and self.is_bad(slot)):
                 yield Found(slot * self.block_time_s, self.election.leader(slot))
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import count
 
 import numpy as np
 
@@ -29,9 +30,7 @@ class Slots(BlockSource):
 
     def found(self, rng: np.random.Generator) -> Iterator[Found]:
         """Yield the slots that are not missed; slot k lies at ``k · block_time_s``, so nothing drifts."""
-        slot = 0
-        while True:
-            slot += 1
+        for slot in count(1):
             if not self.missed or rng.random() >= self.missed:
                 yield Found(slot * self.block_time_s)
 

@@ -79,8 +79,7 @@ def full_precision() -> AbstractContextManager[Any]:
 
 
 def _chosen_precision() -> str | None:
-    chosen: str | None = getattr(jax.config, "jax_default_matmul_precision", None)
-    return chosen
+    return getattr(jax.config, "jax_default_matmul_precision", None)
 
 
 def xla_flags() -> str:

@@ -79,11 +79,6 @@ class AuditedKernel:
         return getattr(self._plain, name)
 
 
-def cross_entropy(model: Model, pieces: tuple[Array, ...], x: Array, y: Array) -> Array:
-    """Return the mean negative log-likelihood of what should follow, of labels y : (batch,) in most models."""
-    return losses.cross_entropy(model.apply_pieces(pieces, x), model.targets(x, y))
-
-
 def training_loss(
     model: Model,
     pieces: tuple[Array, ...],

@@ -233,7 +233,7 @@ class Lanes:
     def _vector(self, slot: Slot, place: int) -> Array:
         if isinstance(self._states, SharedStates):
             assert isinstance(slot.params, Vector)
-            return self._states.on(slot.params, place)
+            return slot.params.on(place, self._devices)
         return self._states.rows(place, [_row(slot)])[0]
 
     def _fill(self, model: Model, slots: Sequence[Slot]) -> np.ndarray:

@@ -15,7 +15,6 @@ import jax
 import jax.numpy as jnp
 import numpy as np
 from jax import Array
-from jax.sharding import Mesh, NamedSharding, PartitionSpec
 
 from simdfl.learning.engine.threads import local, own_device
 
@@ -70,9 +69,8 @@ class Vector:
 class SharedStates:
     """At most `capacity` vectors, the least recently used dropped first."""
 
-    def __init__(self, capacity: int, devices: Sequence[jax.Device]) -> None:
+    def __init__(self, capacity: int) -> None:
         self._capacity = capacity
-        self._devices = devices
         self._vectors: OrderedDict[bytes, Vector] = OrderedDict()
 
     def __contains__(self, state: bytes) -> bool:
@@ -95,10 +93,6 @@ class SharedStates:
         self._vectors.move_to_end(state)
         return self._vectors[state]
 
-    def on(self, vector: Vector, place: int) -> Array:
-        """Return a vector's copy on a device, by number."""
-        return vector.on(place, self._devices)
-
 
 class OwnStates:
     """At most `capacity` vectors as the rows of one array, sharded by rows over the devices.
@@ -118,19 +112,12 @@ class OwnStates:
     def __init__(self, capacity: int, n_parameters: int, lanes: int, devices: Sequence[jax.Device]) -> None:
         self._lanes = lanes
         self._height = -(-capacity // len(devices))
-        self._shape = (self._height * len(devices), n_parameters)
-        self._sharding = NamedSharding(Mesh(np.array(devices), ("peers",)), PartitionSpec("peers", None))
         self._shards = [jnp.zeros((self._height, n_parameters), jnp.float32, device=device) for device in devices]
         # Neighbouring rows lie on different devices, so that a few peers keep all of them busy.
-        rows = np.arange(self._shape[0]).reshape(len(devices), self._height).T.ravel()
+        rows = np.arange(self._height * len(devices)).reshape(len(devices), self._height).T.ravel()
         self._free = [int(row) for row in rows[::-1]]
         self._rows: OrderedDict[bytes, int] = OrderedDict()
         self._staged: dict[int, np.ndarray] = {}
-
-    @property
-    def array(self) -> Array:
-        """Return all rows as one array (rows, d), as written so far; valid until the next are written."""
-        return jax.make_array_from_single_device_arrays(self._shape, self._sharding, self._shards)
 
     def __contains__(self, state: bytes) -> bool:
         return state in self._rows

@@ -235,9 +235,8 @@ class ModuleModel(Model):
 
     def apply_training(self, pieces: tuple[Array, ...], x: Array, key: Array | None) -> Array:
         """Map x to outputs with dropout, and with the statistics of this batch."""
-        outputs: Array = self.adapter.call(self._params(pieces), self.buffers, self._inputs(x), key)
-        arranged: Array = self.arrangement.arranged(outputs)
-        return arranged.astype(np.float32)
+        outputs = self.adapter.call(self._params(pieces), self.buffers, self._inputs(x), key)
+        return self.arrangement.arranged(outputs).astype(np.float32)
 
     def calibrated(self, pieces: tuple[Array, ...], x: Array) -> Model:
         """Return the module with the running statistics of samples x : (n, *input_shape)."""

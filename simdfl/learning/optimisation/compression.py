@@ -434,8 +434,7 @@ class Packing:
 
     def pass_on_change(self, model: np.ndarray, known: np.ndarray) -> np.ndarray:
         """Return a model (d,) as its receiver decodes it from the compressed difference to the `known` one."""
-        decoded: np.ndarray = known + self.pass_on(model - known)[0]
-        return decoded
+        return known + self.pass_on(model - known)[0]
 
     def pass_on_sum(self, total: np.ndarray, messages: int, nominal: int) -> np.ndarray:
         """Return a sum of updates, or a partition of it, as its receiver decodes it.

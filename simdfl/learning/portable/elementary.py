@@ -7,7 +7,7 @@ that result is not flushed. Infinities and NaN give what IEEE 754 recommends, ex
 
 import math
 from collections.abc import Sequence
-from functools import partial
+from functools import partial, reduce
 from typing import Any
 
 import jax.numpy as jnp
@@ -56,12 +56,10 @@ ERF_INV_TAIL = (
 """Giles, "Approximating the erfinv function", GPU Computing Gems, 2011."""
 
 
-def polynomial(ops: Ops, x: Array, coefficients: Sequence[float]) -> Array:
+def polynomial(ops: Ops, x: Array, coefficients: Sequence[Any]) -> Array:
     """Return a polynomial by Horner's rule."""
-    total: Any = np.float32(coefficients[-1])
-    for coefficient in reversed(coefficients[:-1]):
-        total = ops.mul_add(total, x, np.float32(coefficient))
-    return total
+    highest_first = [np.float32(one) if np.isscalar(one) else one for one in reversed(coefficients)]
+    return reduce(lambda total, coefficient: ops.mul_add(total, x, coefficient), highest_first)
 
 
 @operation

@@ -6,7 +6,7 @@ name. Products and primitives that contain a program are the interpreter's own.
 
 import math
 from collections.abc import Callable
-from functools import partial, reduce
+from functools import partial
 from typing import Any
 
 import jax.numpy as jnp
@@ -180,9 +180,7 @@ RULES: dict[str, Rule] = {
     "exp2": lambda ops, x, **_: elementary.exp(ops, ops.mul(x, elementary.LN2)),
     "tan": lambda ops, x, **_: ops.div(elementary.sin(ops, x), elementary.cos(ops, x)),
     "pow": _elementwise(elementary.power),
-    "polynomial": lambda ops, x, *coefficients, **_: reduce(
-        lambda total, coefficient: ops.mul_add(total, x, coefficient), reversed(coefficients)
-    ),
+    "polynomial": lambda ops, x, *coefficients, **_: elementary.polynomial(ops, x, coefficients),
     "integer_pow": elementary.integer_pow,
     "convert_element_type": _convert,
     "iota": _iota,

@@ -86,8 +86,7 @@ class Foresight:
         )
 
     def _heard(self, peer: int) -> bytes:
-        secret: bytes = self._peer.received(self._slot, peer)[0].content
-        return secret
+        return self._peer.received(self._slot, peer)[0].content
 
 
 def toss_result(step: int, secrets: Mapping[int, bytes]) -> bytes:

@@ -42,20 +42,16 @@ class Arithmetic(Protocol):
     @property
     def shows(self) -> bool:
         """Whether verification needs the gradient itself, and not only its commitment."""
-        ...
 
     def on_device(self, peer: int, gradient: np.ndarray, key: bytes) -> np.ndarray:
         """Return the gradient (d,) that `peer` computes; `key` names state and batch."""
-        ...
 
     def device_key(self, peer: int) -> bytes:
         """Return what the bits of a peer's gradients depend on beside state and batch."""
-        ...
 
     @property
     def relative(self) -> float:
         """The tolerance, relative to the norm of the recomputed vector."""
-        ...
 
 
 @dataclass(frozen=True)

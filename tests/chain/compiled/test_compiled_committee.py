@@ -13,6 +13,7 @@ from simdfl.crypto.hashing import keccak256
 from simdfl.protocols.committee import Committee
 from simdfl.simulation.setups.node_chain import make_deployment
 from tests.support.compiled import OWNER
+from tests.support.conservation import check_conservation
 from tests.support.solidity_committee import FOLDER, TROUBLED, SolidityCommittee, committee_world, gas_by_function
 
 TWINS = (Committee, SolidityCommittee)
@@ -30,7 +31,7 @@ def events_of(world):
 
 def gains_before_fees(world):
     job = world.chain.job
-    job.check_conservation()
+    check_conservation(job)
     gains = {member: job.wallets.of(member) - job.balances[member] for member in job.terms.members}
     for receipt in (receipt for block in world.chain.blocks for receipt in block.receipts):
         gains[receipt.sender] += receipt.fee_wei

@@ -16,6 +16,7 @@ from simdfl.errors import UserError
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.units import ETHER, GWEI
 from tests.support.compiled import ALICE, BOB, Stage
+from tests.support.conservation import check_conservation
 from tests.support.nodes import BASE, FLIP, codes, each_step, noticed_keys, notices, recorded, world_of
 from tests.support.vyper_contracts import FACTORY, JOB, TOKEN, abi_of, compiled
 
@@ -34,7 +35,7 @@ def run(body, contracts, *changes, **attributes):
     protocol = each_step(body, contracts=contracts, **attributes)
     world = world_of(protocol, {"peers.count": N, "protocol.steps": 1}, *changes)
     result = world.run()
-    world.chain.job.check_conservation()
+    check_conservation(world.chain.job)
     assert result.completed
     return result
 
@@ -204,7 +205,7 @@ def test_any_constructor_gets_its_value_on_top_of_the_owners_balance():
         job(value_wei=0) | {"rich": compiled(JOB, [0], value_wei=lambda terms: terms.n_peers * 10**4 * ETHER)}
     )
     assert (stage.read("funds"), stage.read("funds", to="rich")) == (0, 2 * 10**4 * ETHER)
-    stage.job.check_conservation()
+    check_conservation(stage.job)
 
 
 @pytest.mark.parametrize(

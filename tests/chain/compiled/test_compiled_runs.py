@@ -16,6 +16,7 @@ from simdfl.protocols.node import Compiled, Node
 from simdfl.scenario.from_python import load_given
 from simdfl.scenario.schema import scenario_digest
 from tests.support.compiled import ARTIFACTS, probe_and_bank
+from tests.support.conservation import check_conservation
 from tests.support.nodes import BASE, world_of
 
 N = 4
@@ -52,7 +53,7 @@ def test_every_chain_executes_each_transaction_once_and_conserves_money(name):
     world.run()
     chain = world.chain
     job = chain.job
-    job.check_conservation()
+    check_conservation(job)
     assert chain.tree.reorganisations or name != "reorganisation"
     assert job.wallets.of(job.addresses["bank"]) == 70 * N * STEPS
     for member in job.terms.members:

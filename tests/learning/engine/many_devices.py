@@ -38,10 +38,11 @@ def table() -> dict[str, object]:
         mine = [row for row in rows if states.place(row) == place]
         read = np.asarray(states.rows(place, mine))
         np.testing.assert_array_equal(read, vectors[[rows.index(row) for row in mine]])
-    whole = states.array
-    np.testing.assert_array_equal(np.asarray(whole)[rows], vectors)
-    heights = sorted({shard.data.shape[0] for shard in whole.addressable_shards})
-    return {"devices": len(whole.sharding.device_set), "shape": whole.shape, "heights": heights}
+    shards = states._shards
+    whole = np.concatenate(shards)
+    np.testing.assert_array_equal(whole[rows], vectors)
+    heights = sorted({len(shard) for shard in shards})
+    return {"devices": len({shard.device for shard in shards}), "shape": whole.shape, "heights": heights}
 
 
 LIARS = "[{name: noisy_data, count: 2}]"

@@ -12,6 +12,7 @@ from contracts_model.committee import CommitteeContract, peers_in
 from simdfl.errors import UserError
 from simdfl.protocols.committee import Committee
 from simdfl.results.metrics.run_metrics import run_figures
+from tests.support.conservation import check_conservation
 from tests.support.nodes import BASE, N, codes, run, world_of
 from tests.support.solidity_committee import SolidityCommittee
 
@@ -131,7 +132,7 @@ def test_money_is_conserved_to_the_wei(chain):
     world = world_of("committee", SMALL, FLIP, chain)
     result = world.run()
     job = world.chain.job
-    job.check_conservation()
+    check_conservation(job)
     assert chain != REORGS or world.chain.tree.reorganisations
     for peer, account in zip(result.peers, result.accounts, strict=True):
         fees_wei = sum(int(row["fee_wei"] or 0) for row in result.events if row["sender"] == peer["peer"])

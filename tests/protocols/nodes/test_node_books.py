@@ -8,6 +8,7 @@ from contracts_model.runtime import Contract, external, payable, require
 from contracts_model.storage import Mapping, Variable
 from simdfl.errors import UserError
 from simdfl.results.metrics.run_metrics import run_figures
+from tests.support.conservation import check_conservation
 from tests.support.nodes import (
     STEPS,
     N,
@@ -149,7 +150,7 @@ def test_a_server_owns_the_contracts_pays_their_fees_and_waits_for_blocks():
 
     world = world_of(Paying, {"contracts.reward_wei": 11, "chain.block_time_s": 6})
     result = world.run()
-    world.chain.job.check_conservation()
+    check_conservation(world.chain.job)
     assert (result.params == run(PlainFedAvg).params).all()
     assert [int(row["net_wei"]) for row in result.accounts] == [0, 0, 11 * STEPS, *[0] * (N - 3)]
     assert {row["sender"] for row in result.events} == {-1}

@@ -19,6 +19,7 @@ from simdfl.simulation import RunResult, build
 from simdfl.simulation.analysis.books import keep_accounts
 from simdfl.simulation.world import World
 from simdfl.units import ETHER, format_wei
+from tests.support.conservation import check_conservation
 
 TEXT = """
 name: books
@@ -44,7 +45,7 @@ def test_the_books_give_the_balances_and_what_the_treasury_holds(policy: str) ->
     world, _ = lived(policy)
     assert world.chains is not None
     for chain in world.chains.all:
-        chain.job.check_conservation()
+        check_conservation(chain.job)
         accounts, treasury = keep_accounts(chain), chain.job.treasury
         for peer, account in enumerate(accounts.peers):
             before = chain.job.balances[chain.job.terms.members[peer]]

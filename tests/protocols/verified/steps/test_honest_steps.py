@@ -14,6 +14,7 @@ from simdfl.chain.block import event_json
 from simdfl.crypto.hashing import sha256
 from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.simulation import RunResult, World
+from tests.support.conservation import check_conservation
 from tests.support.small_runs import attack, events, removed, run_small, weights_agree
 
 
@@ -103,7 +104,7 @@ def test_a_sidechain_job_posts_one_anchor_per_epoch_and_settles_on_the_base_chai
     assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0]
     withdrawn = {event.fields["peer"]: event.fields["amount"] for event in base if event.name == "Withdrawn"}
     assert withdrawn == dict.fromkeys(range(10), 32 * 10**18 + 9 * 10**15)
-    world.chains.base.job.check_conservation()
+    check_conservation(world.chains.base.job)
 
 
 def test_a_small_run_has_its_recorded_time_bytes_transactions_and_gas() -> None:

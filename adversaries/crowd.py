@@ -9,6 +9,7 @@ groups for honest peers.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -149,5 +150,5 @@ def unit(vector: np.ndarray) -> np.ndarray:
 
 def fixed_direction(coalition: Coalition, name: str, *parts: int, size: int) -> np.ndarray:
     """Return a random unit vector (size,) float64, which is the same for the coalition and the whole run."""
-    key = (name, *parts, size)
-    return coalition.once(key, lambda: unit(coalition.rng.stream(*key).standard_normal(size)))
+    stream = partial(coalition.rng.stream, name, *parts, size)
+    return coalition.once((name, *parts, size), lambda: unit(stream().standard_normal(size)))

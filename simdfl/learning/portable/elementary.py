@@ -58,7 +58,7 @@ ERF_INV_TAIL = (
 
 def polynomial(ops: Ops, x: Array, coefficients: Sequence[Any]) -> Array:
     """Return a polynomial by Horner's rule."""
-    highest_first = [np.float32(one) if np.isscalar(one) else one for one in reversed(coefficients)]
+    highest_first: list[Any] = [np.float32(one) if isinstance(one, float) else one for one in coefficients[::-1]]
     return reduce(lambda total, coefficient: ops.mul_add(total, x, coefficient), highest_first)
 
 

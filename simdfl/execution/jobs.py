@@ -134,7 +134,7 @@ def job_series(
             def missing() -> dict[str, Any]:
                 return {key: job for key, job in jobs.items() if key not in results}
 
-            advance(more=len(missing()))
+            advance(finished=0, added=len(missing()))
             if is_owned_here():
                 _run_here(work, missing(), report)
             _run_on(pool, lambda: count, work, missing(), report)
@@ -270,12 +270,12 @@ def _do(work: Work, job: Any) -> tuple[Result, Sources]:
 
 @contextmanager
 def _bar(console: Console | None, title: str, total: int, done: int) -> Iterator[Callable[..., None]]:
-    """Yield what is called after each job, or with the number of `more` jobs that have been added.
+    """Yield what counts jobs: so many have `finished`, and so many were `added` to the total.
 
     On a terminal it moves a bar, and elsewhere it prints a line.
     """
     if console is None:
-        yield lambda more=None: None
+        yield lambda **counts: None
         return
     from rich.progress import (
         BarColumn,
@@ -291,11 +291,11 @@ def _bar(console: Console | None, title: str, total: int, done: int) -> Iterator
     with Progress(*columns, *times, console=console, disable=not console.is_terminal) as bars:
         task = bars.add_task(title, total=total, completed=done)
 
-        def advance(more: int | None = None) -> None:
+        def advance(*, finished: int = 1, added: int = 0) -> None:
             nonlocal done, total
-            done, total = (done + 1, total) if more is None else (done, total + more)
+            done, total = done + finished, total + added
             bars.update(task, completed=done, total=total)
-            if more is None and not console.is_terminal:
+            if finished and not console.is_terminal:
                 console.print(f"{title}: {done} of {total} done", soft_wrap=True, highlight=False)
 
         yield advance

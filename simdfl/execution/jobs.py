@@ -20,6 +20,7 @@ from simdfl.execution.workers import default_count, warm_workers
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.support.accelerators import has_one_owner, is_owned_here
 from simdfl.support.cache_bounds import tidying
+from simdfl.support.interrupts import interruptible
 from simdfl.support.machine import usable_cores, using_cores
 from simdfl.support.temporary_copies import COPIES
 
@@ -39,6 +40,7 @@ Report = Callable[[str, Result, Sources], None]
 
 
 @tidying()
+@interruptible()
 def run_jobs(
     work: Work,
     jobs: Mapping[str, Any],
@@ -122,7 +124,7 @@ def job_series(
     All batches share one progress bar and the same worker processes, which keep what they have compiled.
     """
     count = _count(workers, partial(_say, console))
-    with tidying(), warm_workers(count) as pool, _bar(console, title, 0, 0) as advance:
+    with tidying(), interruptible(), warm_workers(count) as pool, _bar(console, title, 0, 0) as advance:
 
         def run_batch(jobs: Mapping[str, Any]) -> dict[str, Result]:
             results = kept.find(jobs)

@@ -65,7 +65,7 @@ def test_models_have_the_recorded_gradients_in_any_lane(name):
 
 
 def test_the_published_run_is_derived_at_level_2(monkeypatch):
-    monkeypatch.setattr(np, "__version__", "another")
+    monkeypatch.setattr(np, "__version__", f"{np.__version__}+another")
     outcome = audit(RUN, 2, head=VECTORS["head"])
     assert (outcome.verdict, outcome.checked, outcome.steps) == ("derived with lies", 5, 5)
     assert {lie.maker for lie in outcome.wrong} == set(outcome.banned) == {2}

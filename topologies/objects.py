@@ -117,8 +117,7 @@ def as_graph(given: Any, name: str) -> nx.Graph:
     try:
         if hasattr(given, "tocoo"):
             kind: Any = nx.DiGraph if (given != given.T).nnz else nx.Graph
-            graph: nx.Graph = nx.from_scipy_sparse_array(given, create_using=kind)
-            return graph
+            return nx.from_scipy_sparse_array(given, create_using=kind)
         if (content := as_content(given, "weight")) is None:
             return from_matrix(np.asarray(given, dtype=float), None, name)
     except (TypeError, ValueError, AttributeError, nx.NetworkXError) as error:

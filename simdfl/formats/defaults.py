@@ -20,8 +20,7 @@ Settings = dict[str, Any]
 @cache
 def frozen() -> dict[str, Any]:
     """Return the content of ``defaults.yaml``; callers must not modify it."""
-    tables: dict[str, Any] = yaml.safe_load(Path(__file__).with_suffix(".yaml").read_bytes())
-    return tables
+    return yaml.safe_load(Path(__file__).with_suffix(".yaml").read_bytes())
 
 
 def complete_keys(settings: Settings, table: str) -> None:

@@ -82,8 +82,7 @@ def _scenario_of(tree: Tree, run: str) -> Row:
     here = Tree(deepcopy(tree.value), dict(tree.origins))
     if run in tree.value["baselines"]:
         apply(here, block_changes(tree, ("baselines", run)))
-    settings: Row = here.value
-    return settings
+    return here.value
 
 
 def _setting(scenario: Row) -> Row:

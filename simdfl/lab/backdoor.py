@@ -102,8 +102,7 @@ class Reader:
         }
 
     def _answers(self, params: np.ndarray, images: np.ndarray) -> np.ndarray:
-        answers: np.ndarray = np.argmax(np.asarray(kernels.predict(self._model, params, images)), axis=1)
-        return answers
+        return np.argmax(np.asarray(kernels.predict(self._model, params, images)), axis=1)
 
 
 def _compared(own: Reading, twin: Reading) -> str:

@@ -46,8 +46,7 @@ Parameters = dict[str, dict[str, Any]]
 
 @cache
 def _catalogue() -> dict[str, dict[str, Parameters]]:
-    catalogue: dict[str, dict[str, Parameters]] = json.loads(CATALOGUE_FILE.read_text(encoding="utf-8"))
-    return catalogue
+    return json.loads(CATALOGUE_FILE.read_text(encoding="utf-8"))
 
 
 def catalogue_key(path: Sequence[str | int]) -> str:

@@ -35,8 +35,7 @@ def _section(field: dict[str, Any], root: dict[str, Any]) -> dict[str, Any]:
     """Return the definition of the section that a field holds, alone, in a list or beside null."""
     choices = field.get("anyOf", [field.get("items", field)])
     reference = next(choice["$ref"] for choice in choices if "$ref" in choice)
-    section: dict[str, Any] = root["$defs"][reference.rpartition("/")[2]]
-    return section
+    return root["$defs"][reference.rpartition("/")[2]]
 
 
 def _admit_units(schema: Any) -> None:

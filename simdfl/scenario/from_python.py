@@ -69,8 +69,7 @@ def _checked(given: Mapping[str, Any], what: str) -> dict[str, Any]:
     """Return a mapping as plain data, with names in place of Python objects."""
     if not isinstance(given, Mapping) or not all(isinstance(key, str) for key in given):
         raise UserError(f"{what}: allowed is a dict by key path, such as {{'chain.block_time_s': 12}}")
-    named: dict[str, Any] = name_objects(given)
-    return named
+    return name_objects(given)
 
 
 def _named(key: str, value: Any) -> Any:

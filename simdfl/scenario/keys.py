@@ -61,8 +61,7 @@ def schema_at(path: Path, root: Schema | None = None) -> dict[str, Any]:
 def _resolve(schema: Schema, root: Schema) -> Schema:
     """Follow a reference, or the only choice beside null."""
     if "$ref" in schema:
-        target: Schema = root["$defs"][schema["$ref"].rpartition("/")[2]]
-        return target
+        return root["$defs"][schema["$ref"].rpartition("/")[2]]
     choices = [choice for choice in schema.get("anyOf", []) if choice.get("type") != "null"]
     return (
         _resolve(choices[0], root)

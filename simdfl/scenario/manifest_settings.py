@@ -35,8 +35,7 @@ def _excluded() -> dict[str, Any]:
 
 def declare(scenario: Any) -> dict[str, Any]:
     """Return all declared settings of a scenario, as JSON values."""
-    settings: dict[str, Any] = scenario.model_dump(mode="json", exclude=_excluded())
-    return settings
+    return scenario.model_dump(mode="json", exclude=_excluded())
 
 
 def deviations(scenario: Any) -> dict[str, Any]:

@@ -341,5 +341,4 @@ def schema_text() -> str:
 @cache
 def json_schema() -> dict[str, Any]:
     """Return the JSON Schema (draft 2020-12) of a canonical scenario; to read it is quicker than to make it."""
-    schema: dict[str, Any] = json.loads(SCHEMA_FILE.read_text(encoding="utf-8"), object_hook=narrowed)
-    return schema
+    return json.loads(SCHEMA_FILE.read_text(encoding="utf-8"), object_hook=narrowed)

@@ -157,5 +157,4 @@ def compute_view(settings: Settings) -> dict[str, Any]:
     for key, values in VIEWS[settings.view].needs.items():
         if getattr(settings, key) not in values:
             raise UserError(f"view={settings.view} needs {key}={' or '.join(values)}; change one of them")
-    shown: dict[str, Any] = import_module(f"{__name__}.{settings.view}").show(settings)
-    return shown
+    return import_module(f"{__name__}.{settings.view}").show(settings)

@@ -115,5 +115,4 @@ def _angles(offsets: np.ndarray, honest: np.ndarray, goal: np.ndarray) -> np.nda
     across = (weights * np.sign(weights[np.argmax(np.abs(weights))])) @ rest
     x, y = offsets @ along, offsets @ across
     spread_x, spread_y = (float(np.linalg.norm(values[honest])) for values in (x, y))
-    angles: np.ndarray = np.arctan2(y * spread_x, x * spread_y)
-    return angles
+    return np.arctan2(y * spread_x, x * spread_y)

@@ -117,8 +117,7 @@ def _read_provenance(path: Path) -> dict[str, Any]:
         raise UserError(f"{path}: cannot be read; run the scenario again") from error
     if not known:
         raise UserError(f"{path}: was written by another version of simdfl, in a later format; upgrade simdfl")
-    found: dict[str, Any] = _printable(provenance)
-    return found
+    return _printable(provenance)
 
 
 def _printable(value: Any) -> Any:

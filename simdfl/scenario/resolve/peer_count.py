@@ -153,8 +153,7 @@ def _overlay(name: str, params: dict[str, Any], given: Any) -> Sized | None:
     if name == "from_file":
         return files.load_overlay(most_nodes=given or MOST, **options.keywords)
     read: Any = sequences.read_sequence if name == "graph_sequence" else mixing_matrices.read_mixing
-    overlay: Sized = read(**options.keywords)
-    return overlay
+    return read(**options.keywords)
 
 
 def _ready(name: str) -> Any:

@@ -130,8 +130,7 @@ def _relative_jitter(section: NetworkSection, of_table: np.ndarray, one_way_s: n
         raise UserError(
             "network.jitter_ms: links without any latency have no jitter; set network.access_latency_ms above 0"
         )
-    shares: np.ndarray = section.jitter_ms * 1e-3 / latency_s
-    return shares
+    return section.jitter_ms * 1e-3 / latency_s
 
 
 def _draw_regions(regions: tuple[str, ...], section: NetworkSection, n: int, rng: Rng) -> np.ndarray:

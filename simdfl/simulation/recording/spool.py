@@ -77,8 +77,7 @@ class Spool[T](Sequence[T]):
         if isinstance(index, slice):
             return [self[at] for at in range(len(self))[index]]
         place = self._places[index]
-        entry: T = pickle.loads(place if isinstance(place, bytes) else self._read(*place))
-        return entry
+        return pickle.loads(place if isinstance(place, bytes) else self._read(*place))
 
     def _read(self, offset: int, length: int) -> bytes:
         assert self._file is not None

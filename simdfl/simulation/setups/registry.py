@@ -46,5 +46,4 @@ def make_setup(name: str, params: Mapping[str, Any]) -> Setup:
     def make() -> Any:
         return bind("protocol.params", kind, params) if found is kind else deepcopy(found)
 
-    setup: Setup = NodeSetup(make) if base is Node else make()
-    return setup
+    return NodeSetup(make) if base is Node else make()

@@ -90,6 +90,7 @@ def test_tables_agree_with_multiplication(fast, base, scalar):
     st.lists(st.integers(1, curve.ORDER - 1), min_size=3, max_size=3), st.lists(scalars, min_size=4, max_size=4)
 )
 @example([1, 2, 3], [0, 5, 5, 5])
+@example([1, 1, 1], [1 << 247, (1 << 247) - 1, 1 << 13, (1 << 254) + 8191])  # digits that are empty or full
 @example([1, 2, curve.ORDER - 1], [1, 1 << 248, curve.ORDER - 1, 255])
 def test_multiples_of_keys_made_here_are_those_of_any_point(secrets, values):
     with patch.object(arkworks, "_COMPILED_FROM", 0):

@@ -134,6 +134,12 @@ def test_polynomials_have_the_same_values_together(order, polynomials, points):
     assert evaluate_many(polynomials, points, order) == expected
 
 
+@pytest.mark.parametrize("order", [2**31 - 1, 2**256 - 189])
+def test_the_largest_coefficients_of_a_long_polynomial_lose_no_carry(order):
+    polynomial, points = [order - 1] * 1500, [-1, 2, 999]
+    assert evaluate_many([polynomial], points, order) == [[evaluate(polynomial, x, order) for x in points]]
+
+
 def test_an_opening_has_one_form(fast):
     commitment = fast.mul(7, fast.g)
     assert check_opening(fast, commitment, 7)

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from simdfl.auditing.learning import Learning
 from tests.support.audited_run import audit, found
 
 HEAD = "0f856d9618a3318398e20b56f27ba4d4644d53942269c4c40ceeb287f7b85327"
@@ -15,3 +16,22 @@ def test_its_weights_follow_from_the_replay_of_its_periods(level):
     assert not found(outcome)
     if level == 2:
         assert outcome.verdict == "clean"
+
+
+@pytest.mark.extended
+def test_an_audit_compresses_each_replayed_update_once(monkeypatch):
+    counts = {"request": 0, "send": 0}
+    request, send = Learning.request, Learning.send
+
+    def counted_request(self, *arguments):
+        counts["request"] += len(updates := request(self, *arguments))
+        return updates
+
+    def counted_send(self, *arguments):
+        counts["send"] += 1
+        return send(self, *arguments)
+
+    monkeypatch.setattr(Learning, "request", counted_request)
+    monkeypatch.setattr(Learning, "send", counted_send)
+    assert audit(Path(__file__).parent / "replays", 2, head=HEAD).verdict == "clean"
+    assert counts["send"] == counts["request"] > 0

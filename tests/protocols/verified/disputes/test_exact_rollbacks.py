@@ -303,3 +303,13 @@ def test_a_newcomer_follows_a_rollback_to_a_state_from_before_it_joined(tmp_path
     [newcomer] = world.job.terms.latecomers
     assert newcomer in world.chain.history.counted[17]
     assert audit_with_head(tmp_path / "run", result).verdict == "clean"
+
+
+def test_a_checker_takes_included_gradients_first_and_else_keeps_its_order():
+    """It has one challenge for a step, which a gradient outside the model must not use up."""
+    world, _ = run_small("protocol.checks=3", "protocol.validators=0", "protocol.rollback_steps=auto")
+    peer, step = world.peers[0], 6
+    first, *others = peer.checker._owed(0, step, step + 1)
+    peer.history.counted[step].remove(first)
+    assert len(others) == 2
+    assert peer.checker._owed(0, step, step + 1) == [*others, first]

@@ -126,8 +126,12 @@ def describe(cell: Cell, result: RunResult) -> Row:
         "accuracy": result.accuracy,
         "attack_success": result.attack_success,
         "step_s": result.summary["step_s"],
-        "setting": " ".join(without_attack(cell).overrides[1 + len(pace_of(cell.protocol)) :]),
     }
+
+
+def _with_setting(cell: Cell, row: Row) -> Row:
+    """Return a row with its cell's overrides. A kept row cannot hold them: other cells give the same scenario."""
+    return row | {"setting": " ".join(without_attack(cell).overrides[1 + len(pace_of(cell.protocol)) :])}
 
 
 def run_matrix(
@@ -169,7 +173,7 @@ def run_matrix(
                 console.print(f"{cell.attack} is left out: {obstacle[0]}.", markup=False)
         with ResultCache(folder / "finished.sqlite") as kept:
             rows = run_jobs(run_cell, jobs, title="cells", kept=kept, workers=workers, console=console)
-        return {jobs[key][0]: row for key, row in rows.items()}
+        return {cell: _with_setting(cell, rows[key]) for key, (cell, _) in jobs.items()}
 
     rows = run(cells, console)
     for cell in [cell for cell, row in rows.items() if setting_of(cell.attack, cell.protocol).needs_luck]:

@@ -164,6 +164,23 @@ def test_an_attack_that_needs_luck_gets_a_seed_with_which_it_acts_and_so_does_it
         assert row["accuracy_loss"] == calm.run().accuracy - row["accuracy"]
 
 
+@pytest.mark.parametrize("seeds", [(1, 3), (3, 1), (4,)])
+def test_kept_rows_of_other_seeds_are_compared_with_their_own_run_without_attack(seeds, tmp_path, monkeypatch):
+    """The attack acts only with the seed 3, and changes nothing; the accuracy tells the seed."""
+
+    def run_cell(job):
+        cell, scenario = job
+        row = {"attack": cell.attack, "protocol": cell.protocol, "acted": scenario.seed == 3, "step_s": 1.0}
+        return row | {"accuracy": scenario.seed / 100}
+
+    monkeypatch.setattr("simdfl.studies.matrix.run_cell", run_cell)
+    monkeypatch.setattr(jobs, "is_owned_here", lambda: True)  # so that no worker is started
+    for seed in seeds:
+        *_, row = run_matrix(all_cells(["colluding_validator"], ["verified"]), BASE, seed, tmp_path)
+        expected = {1: (True, "seed=3", 0.03), 3: (True, "", 0.03), 4: (False, "", 0.04)}[seed]
+        assert (row["acted"], row["setting"], row["accuracy"], row["accuracy_loss"]) == (*expected, 0)
+
+
 @pytest.mark.extended
 def test_the_attackers_of_the_base_scenario_are_in_no_cell(tmp_path) -> None:
     """They would spoil the run without attack, and their acts would count as those of a fault."""

@@ -7,7 +7,7 @@ import pickle
 import pickletools
 import re
 import sys
-from annotationlib import Format, get_annotations
+from annotationlib import Format, ForwardRef, get_annotations
 from collections import UserList
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set, ValuesView
 from contextlib import suppress
@@ -163,17 +163,19 @@ def _pickled(target: Any) -> bytes:
 
 
 def _with_open_annotations(pickler: Any) -> Any:
-    """Return a pickler for functions whose annotations name what only a type checker imports.
+    """Return a pickler for code whose annotations name what only a type checker imports.
 
     cloudpickle would evaluate these, so they become text, as in a module that postpones its annotations.
     """
 
     class WithOpenAnnotations(pickler):
         def reducer_override(self, thing: Any) -> Any:
+            if isinstance(thing, ForwardRef):  # a dataclass's field, which holds all globals of its module
+                return ForwardRef, (thing.__forward_arg__,)
             if isinstance(thing, FunctionType):
                 try:
                     get_annotations(thing)
-                except NameError:
+                except NameError, AttributeError:
                     thing.__annotations__ = get_annotations(thing, format=Format.STRING)
             return super().reducer_override(thing)
 

@@ -1,5 +1,9 @@
 """A user's code may annotate with names that only a type checker imports, as Python defers annotations."""
 
+import pickle
+import threading
+import xml
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -9,6 +13,7 @@ import pytest
 import simdfl
 from adversaries import Byzantine
 from contracts_model.abi import parameter_types
+from simdfl.plugins.references import _pickled
 
 if TYPE_CHECKING:
     from numpy.random import Generator
@@ -44,3 +49,16 @@ def test_a_contract_has_its_interface():
     def vote(self, ctx: Context, round: int, reason: bytes) -> None: ...
 
     assert parameter_types(vote) == ("uint256", "bytes")
+
+
+def test_code_is_sent_to_workers_without_the_globals_of_its_module(monkeypatch):
+    monkeypatch.setitem(globals(), "UNRELATED", threading.Lock())
+
+    @dataclass
+    class Weighted:
+        weights: NDArray | None = None
+
+        def read(self, node: xml.never_imported.Node) -> int:
+            return 3
+
+    assert pickle.loads(_pickled(Weighted))().read(None) == 3

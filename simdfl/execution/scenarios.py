@@ -48,7 +48,6 @@ _channel: Any = None
 
 
 @tidying()
-@interruptible()
 def run_scenarios(
     scenarios: Mapping[str, Scenario],
     console: Console | None = None,
@@ -81,7 +80,12 @@ def run_scenarios(
         with concerning(name):
             check_peers(scenario)
     prepare(scenarios.values(), inherited)
-    with _progress(console, scenarios) as show:
+    with interruptible() as check, _progress(console, scenarios) as progress:
+
+        def show(*news: Any) -> None:
+            check()
+            progress(*news)
+
         if is_owned_here() or (len(scenarios) == 1 and simdfl.SETTINGS_HOLD and not has_one_owner()):
             return {
                 name: _run_here(name, scenario, checkpoints, show, None if index else on_evaluation)

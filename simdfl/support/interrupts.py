@@ -11,7 +11,7 @@ import signal
 import sys
 import threading
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -67,6 +67,10 @@ class _Insistence:
             weakref.finalize(vars(interrupt).setdefault("witness", set()), self._send_later, number)
             raise
 
+    def check(self) -> None:
+        if self.was_interrupted:
+            raise KeyboardInterrupt
+
     def _send_later(self, number: int) -> None:
         def send() -> None:
             if signal.getsignal(number) == self.handle:
@@ -77,13 +81,14 @@ class _Insistence:
 
 
 @contextmanager
-def interruptible() -> Iterator[None]:
+def interruptible() -> Iterator[Callable[[], None]]:
     """Make sure that an interrupt ends the block, although libraries may catch what a signal handler raises.
 
-    Python itself catches it in finalizers and in the garbage collector's callbacks, one of which is JAX's.
+    Python itself catches it in finalizers and in the garbage collector's callbacks, one of which is JAX's. An
+    interrupt that a library keeps is raised again by the function that is yielded, and at the end of the block.
     """
     if threading.current_thread() is not threading.main_thread():
-        yield
+        yield lambda: None
         return
     insistence, previous_hook = _Insistence(), sys.unraisablehook
 
@@ -95,9 +100,8 @@ def interruptible() -> Iterator[None]:
     try:
         for number in insistence.handlers:
             signal.signal(number, insistence.handle)
-        yield
-        if insistence.was_interrupted:
-            raise KeyboardInterrupt
+        yield insistence.check
+        insistence.check()
     finally:
         for number, handler in insistence.handlers.items():
             signal.signal(number, handler)

@@ -15,7 +15,7 @@ import pytest
 from command_line import environment
 
 import simdfl
-from simdfl.execution import scenarios
+from simdfl.execution import jobs, scenarios
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
 from simdfl.scenario import loads
@@ -70,17 +70,21 @@ def test_what_was_imported_before_simdfl_decides_where_a_run_happens(
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupt_that_a_library_swallows_ends_the_run(monkeypatch: pytest.MonkeyPatch, number: int) -> None:
-    def swallow(*arguments: Any) -> None:
+def test_a_swallowed_interrupt_ends_a_run_or_a_sweep(monkeypatch: pytest.MonkeyPatch, number: int) -> None:
+    def swallow(*arguments: Any) -> dict:
         with suppress(KeyboardInterrupt):  # as NumPy's import does
             signal.raise_signal(number)
+        return {}
 
+    monkeypatch.setattr(jobs, "is_owned_here", lambda: True)
     monkeypatch.setattr(scenarios, "_run_here", swallow)
     monkeypatch.setattr(scenarios, "_run_in_workers", swallow)
     handler = signal.signal(number, signal.default_int_handler)  # also in the background
     try:
         with pytest.raises(KeyboardInterrupt):
             scenarios.run_scenarios({"main": loads("name: x").scenario})
+        with pytest.raises(KeyboardInterrupt):
+            jobs.run_jobs(swallow, {"one": 1}, title="runs")
     finally:
         signal.signal(number, handler)
 

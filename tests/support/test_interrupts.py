@@ -97,3 +97,22 @@ def test_an_interrupt_on_its_way_out_leaves_the_clean_up_alone(number):
     with pytest.raises(KeyboardInterrupt):
         work()
     assert cleaned
+
+
+def test_an_interrupt_that_a_library_keeps_is_raised_by_the_next_check(number):
+    kept, reached = [], []
+
+    def work():
+        with interruptible() as check:
+            check()
+            try:
+                signal.raise_signal(number)
+            except KeyboardInterrupt as interrupt:
+                kept.append(interrupt)
+            check()
+            reached.append("the end")
+
+    with pytest.raises(KeyboardInterrupt):
+        work()
+    assert kept
+    assert not reached

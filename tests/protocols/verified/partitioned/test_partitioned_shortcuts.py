@@ -1,5 +1,7 @@
 """Work that the partitioned exchange defers or shares must give each peer what it would have computed itself."""
 
+import pickle
+from copy import copy, deepcopy
 from dataclasses import replace
 from itertools import product
 from types import SimpleNamespace
@@ -38,9 +40,16 @@ def test_a_message_has_the_digest_signature_and_size_that_signing_at_once_would_
     size_bytes = message.size_bytes
     assert message.digest == digest(*STATEMENT)
     assert recover(message_digest(sha256, RUN, b"TOPIC", 3, message.digest), message.signature) == KEYS[1].address
-    copy = replace(message)
-    assert type(copy) is Message
-    assert (copy.size_bytes, copy.signature, copy.content) == (size_bytes, message.signature, "content")
+    other = replace(message)
+    assert type(other) is Message
+    assert (other.size_bytes, other.signature, other.content) == (size_bytes, message.signature, "content")
+
+
+@pytest.mark.parametrize("copied", [copy, deepcopy, lambda message: pickle.loads(pickle.dumps(message))])
+def test_a_copy_of_a_message_is_an_ordinary_one_without_its_senders_key(copied):
+    message = copied(signed())
+    assert (type(message), message.signature, message.content) == (Message, signed().signature, "content")
+    assert messenger().states(message, STATEMENT)
 
 
 @pytest.mark.parametrize("received", [lambda message: message, replace], ids=["as made", "as copied"])

@@ -33,6 +33,15 @@ def cached_if_possible[Compiled](compiled: Compiled) -> Compiled:
     return compiled
 
 
+def can_compile() -> bool:
+    """Return whether numba is installed and switched on; this imports it, which takes a second."""
+    try:
+        import numba
+    except ImportError:
+        return False
+    return not getattr(numba.config, "DISABLE_JIT", False)
+
+
 def may_be_cached(package: Path) -> bool:
     """Return whether numba may have machine code of a package; this does not import numba, which takes long."""
     is_cached_there = "NUMBA_CACHE_DIR" not in os.environ and os.access(package, os.W_OK)

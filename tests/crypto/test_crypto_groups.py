@@ -102,6 +102,14 @@ def test_multiples_of_keys_made_here_are_those_of_any_point(secrets, values):
         assert [group.encode(point) for point in found] == [group.encode(point) for point in expected]
 
 
+def test_many_multiples_need_no_numba(monkeypatch):
+    monkeypatch.setattr("numba.config.DISABLE_JIT", True)
+    monkeypatch.setattr(arkworks, "_COMPILED_FROM", 0)
+    monkeypatch.setattr(arkworks.Bls12381Fast, "_multiples", None)
+    group = arkworks.Bls12381Fast()
+    assert group.multiply_all([[5]], [group.g]) == [[group.mul(5, group.g)]]
+
+
 @settings(max_examples=20, deadline=None)
 @given(st.lists(scalars, max_size=20))
 def test_msm_is_the_sum(fast, values):

@@ -16,6 +16,7 @@ from simdfl.crypto.groups import curve
 from simdfl.crypto.groups.base import SCALAR_BYTES, Group, check_length, hash_message
 from simdfl.crypto.groups.fixed_base import FixedBase
 from simdfl.errors import CryptoError
+from simdfl.support.numba_cache import can_compile
 
 _TABLES = 256  # about 800 kB each
 _REMEMBERED = 1 << 16  # points, about 400 bytes each
@@ -116,7 +117,7 @@ class Bls12381Fast(Group):
         known = [(0, 1) if point == self.g else self._logarithms.get(point) for point in points]
         self._products += len(vectors) * len(points)
         of_all_dealers = len(vectors) * len(points) ** 2  # each holder of a key deals as well
-        if None in known or max(self._products, of_all_dealers) < _COMPILED_FROM:
+        if None in known or max(self._products, of_all_dealers) < _COMPILED_FROM or not can_compile():
             return super().multiply_all(vectors, points)
         places, factors = zip(*known)
         scalars = [

@@ -30,7 +30,7 @@ import numpy as np
 from simdfl.aggregation.same_bits import factors_and_lengths
 from simdfl.crypto.hashing import digest, sha256, xof
 from simdfl.support.canonical_bytes import canonical_float32
-from simdfl.support.numba_cache import cached_if_possible
+from simdfl.support.numba_cache import cached_if_possible, can_compile
 from simdfl.support.side_by_side import side_by_side
 from simdfl.units import HASH_BYTES
 
@@ -73,12 +73,11 @@ def _bincount(places: np.ndarray, weights: np.ndarray, length: int) -> np.ndarra
 @cache
 def _compiled_bincount() -> Any:
     """Return ``np.bincount`` without its casts and checks, which take two thirds of its time, if numba works."""
-    try:
-        import numba
-    except ImportError:
+    if not can_compile():
         return np.bincount
-    is_off = getattr(numba.config, "DISABLE_JIT", False)
-    return np.bincount if is_off else cached_if_possible(numba.njit(_bincount, nogil=True))
+    from numba import njit
+
+    return cached_if_possible(njit(_bincount, nogil=True))
 
 
 def sketch(seed: bytes, integers: np.ndarray) -> np.ndarray:

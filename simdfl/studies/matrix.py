@@ -182,8 +182,8 @@ def run_matrix(
                 break
             again = replace(cell, overrides=(*cell.overrides, f"seed={later}"))
             if (row := run([again])[again])["acted"]:
-                rows = run([without_attack(again)]) | rows | {cell: row}
-    return compare(list(rows.values()))
+                rows |= run([without_attack(again)]) | {cell: row}
+    return compare(sorted(rows.values(), key=lambda row: row["attack"] != "none"))
 
 
 def _obstacle(scenario: Scenario) -> tuple[str, str] | None:

@@ -176,7 +176,8 @@ def test_kept_rows_of_other_seeds_are_compared_with_their_own_run_without_attack
     monkeypatch.setattr("simdfl.studies.matrix.run_cell", run_cell)
     monkeypatch.setattr(jobs, "is_owned_here", lambda: True)  # so that no worker is started
     for seed in seeds:
-        *_, row = run_matrix(all_cells(["colluding_validator"], ["verified"]), BASE, seed, tmp_path)
+        first, *_, row = run_matrix(all_cells(["colluding_validator"], ["verified"]), BASE, seed, tmp_path)
+        assert (first["attack"], first["setting"]) == ("none", "")
         expected = {1: (True, "seed=3", 0.03), 3: (True, "", 0.03), 4: (False, "", 0.04)}[seed]
         assert (row["acted"], row["setting"], row["accuracy"], row["accuracy_loss"]) == (*expected, 0)
 

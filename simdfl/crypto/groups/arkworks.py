@@ -21,7 +21,7 @@ from simdfl.support.numba_cache import can_compile
 _TABLES = 256  # about 800 kB each
 _REMEMBERED = 1 << 16  # points, about 400 bytes each
 _MSM_FROM = 8  # below, single multiplications are as fast
-_COMPILED_FROM = 10_000  # products of known points, which take as long as loading the compiled code
+_COMPILED_FROM = 20_000  # products of known points, which take as long as loading the compiled code and its table
 
 
 def _scalar(value: int) -> Scalar:
@@ -116,7 +116,7 @@ class Bls12381Fast(Group):
         """Return the products of vectors with `points`; of known multiples of g and h by compiled code."""
         known = [(0, 1) if point == self.g else self._logarithms.get(point) for point in points]
         self._products += len(vectors) * len(points)
-        of_all_dealers = len(vectors) * len(points) ** 2  # each holder of a key deals as well
+        of_all_dealers = 2 * len(vectors) * len(points) ** 2  # each holder of a key deals, and proves it
         if None in known or max(self._products, of_all_dealers) < _COMPILED_FROM or not can_compile():
             return super().multiply_all(vectors, points)
         places, factors = zip(*known)

@@ -2,9 +2,9 @@
 
 Run ``python -m tests.benchmarks.bench_interfaces [--sizes small large] [JOB ...]``.
 
-Every job is verified and runs on one core, without baselines. Commands are fresh processes, a sweep's time is
-that of one of its four runs, and an audit recomputes the command's run. The first call in Python fills the
-caches, and does not count. ``bench_lab`` measures the lab.
+Every job is verified and runs on one core, without baselines. Commands are fresh processes. A sweep's time is
+that of one of its four runs with its twin, and an audit recomputes the command's run. The first call in Python
+fills the caches, and does not count. ``bench_lab`` measures the lab.
 """
 
 import argparse

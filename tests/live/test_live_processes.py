@@ -67,7 +67,7 @@ def test_sigterm_to_the_whole_group_during_the_start_is_an_interrupt(tmp_path: P
     """The peers die of it too, which must not be blamed on a lack of memory."""
     with live(tmp_path / "run", awaited, "peers.count=4", "protocol.validators=1") as (command, _):
         os.killpg(command.pid, signal.SIGTERM)
-        assert command.communicate(timeout=PATIENCE_S)[1] == "simdfl: interrupted\n"
+        assert command.communicate(timeout=PATIENCE_S)[1] == "simdfl: interrupted; nothing was written\n"
         assert command.returncode == 130
     assert not list(tmp_path.iterdir())
 

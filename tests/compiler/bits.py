@@ -40,6 +40,8 @@ def in_hlo(hlo):
             target = re.search(r'custom_call_target="([^"]+)"', rest)[1]
             if "cudnn" in target or re.search(rf"\b{NARROW}\[", shape):  # cuDNN may use FFT or Winograd
                 found.add(target)
+        elif operation == "convolution":  # in a fusion that cuDNN computes, so in any type
+            found.add(operation)
         elif not re.search(rf"\b{NARROW}\[", shape):
             if operation in APPROXIMATE:
                 found.add(operation)

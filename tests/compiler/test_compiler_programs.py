@@ -59,7 +59,7 @@ ORDINARY = {
     "dp": ("quick", SERVER | CNN | {"learning.privacy": DP, "learning.batch_size": 8}),
 }
 PORTABLES = {
-    "demo": ("byzantine_30pct", SHORT),
+    "demo": ("byzantine_30pct", SHORT | {"adversaries.0.start_step": 0}),
     "cnn": ("quick", PORTABLE | images(8) | model("cnn") | CROPS),
     "transformer": ("language_model", PORTABLE | TRANSFORMER),
 }
@@ -126,7 +126,7 @@ def test_portable_programs_compile_and_keep_their_bits(case, card):
         (jnp.exp, "exponential", "ex2"),
         (lambda x: x.sum(axis=1), "reduce", None),
         (lambda x: x @ x, "cublas", None),
-        (lambda x: jax.lax.conv(x[None, None], x[None, None, :3, :3], (1, 1), "SAME"), "cudnn", None),
+        (lambda x: jax.lax.conv(x[None, None], x[None, None, :3, :3], (1, 1), "SAME"), "convolution", None),
         (jnp.log, "log", "fma"),
     ],
     ids=["exp", "sum", "product", "convolution", "log"],
@@ -135,6 +135,11 @@ def test_operations_that_change_bits_are_found(function, in_hlo, in_ptx):
     compiled = compile_for(A100, exported(function, np.ones((256, 256), np.float32)))
     assert any(in_hlo in found for found in bits.in_hlo(compiled.hlo))
     assert in_ptx is None or any(in_ptx in found for found in bits.in_ptx(compiled.ptx))
+
+
+def test_a_convolution_of_whole_numbers_in_float64_is_found_too():
+    instruction = "  ROOT %conv = f64[1,1,8,8]{3,2,1,0} convolution(%a, %b), window={size=3x3}"
+    assert bits.in_hlo(instruction) == {"convolution"}
 
 
 def test_it_is_the_flag_that_sends_a_product_to_cublas():

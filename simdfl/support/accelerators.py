@@ -37,6 +37,8 @@ def configure() -> None:
     if not may_use_gpus():
         return
     logging.getLogger("jax._src.xla_bridge").addFilter(_keep_plugin_failure)
+    if not visible_gpus({}):  # without a driver, asking CUPTI for its version crashes the process
+        os.environ.setdefault("JAX_SKIP_CUDA_CONSTRAINTS_CHECK", "1")
     flags = os.environ.get("XLA_FLAGS", "")
     wanted = () if "deterministic_ops=false" in flags else (DETERMINISTIC, CUBLAS)
     if added := [flag for flag in wanted if flag.partition("=")[0] not in flags]:
@@ -45,7 +47,7 @@ def configure() -> None:
 
 
 def _keep_plugin_failure(record: logging.LogRecord) -> bool:
-    """Keep the cause in place of JAX's traceback, which blames a missing library where the driver is missing."""
+    """Keep the cause in place of JAX's traceback, so that a notice can tell it with its cure."""
     if not record.exc_info or "xla_cuda" not in record.getMessage():
         return True
     plugin_failures.append(str(record.exc_info[1]))

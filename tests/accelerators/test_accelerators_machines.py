@@ -24,7 +24,7 @@ TRITON = "--xla_gpu_enable_triton_gemm=true"
 @pytest.fixture
 def machine(tmp_path, monkeypatch):
     """Return a function that gives this machine hardware, JAX plugins and an environment."""
-    hidden = ("XLA_", "JAX_PLATFORMS", "CUDA_", "TPU_", accelerators.FLAG_IS_OURS)
+    hidden = ("XLA_", "JAX_PLATFORMS", "JAX_SKIP_", "CUDA_", "TPU_", accelerators.FLAG_IS_OURS)
     monkeypatch.setattr(os, "environ", {k: v for k, v in os.environ.items() if not k.startswith(hidden)})
     monkeypatch.setattr(accelerators, "sys", SimpleNamespace(modules={}))
     monkeypatch.setattr(accelerators, "NVIDIA_GPUS", tmp_path / "gpus")
@@ -120,6 +120,28 @@ def test_the_users_memory_settings_stay(machine, name):
 def test_a_plugin_that_did_not_start_is_pointed_out(machine):
     machine("two gpus", "cuda plugin")
     assert "driver" in backend.unused_accelerator()
+
+
+@pytest.mark.parametrize(
+    "parts, variables, is_skipped",
+    [
+        ((), {}, True),
+        ((), {"CUDA_VISIBLE_DEVICES": "0"}, True),
+        (("two gpus",), {}, False),
+        (("wsl",), {}, False),
+    ],
+)
+def test_the_plugin_checks_its_libraries_only_where_there_is_a_driver(machine, parts, variables, is_skipped):
+    """Without one, that check ends the process with a segmentation fault."""
+    machine("cuda plugin", *parts, **variables)
+    accelerators.configure()
+    assert ("JAX_SKIP_CUDA_CONSTRAINTS_CHECK" in os.environ) == is_skipped
+
+
+@pytest.mark.parametrize("variables, is_said", [({}, True), ({"JAX_PLATFORMS": "cpu"}, False)])
+def test_a_missing_driver_is_pointed_out_although_the_plugin_reports_nothing(machine, variables, is_said):
+    machine("cuda plugin", **variables)
+    assert ("no NVIDIA driver" in (backend.unused_accelerator() or "")) == is_said
 
 
 def fail_as_a_plugin(name):

@@ -61,7 +61,8 @@ def unused_accelerator() -> str | None:
             f"JAX's CUDA plugin did not start{cause}, so the CPU computes; update the driver, install "
             "'simdfl[cuda12]' in place of 'simdfl[cuda]' for an older GPU, or set JAX_PLATFORMS=cpu."
         )
-    if accelerators.plugin_failures and "CUDA_VISIBLE_DEVICES" not in os.environ:  # else the user has hidden them
+    is_wanted = accelerators.may_use_gpus() and "CUDA_VISIBLE_DEVICES" not in os.environ  # else they are hidden
+    if is_wanted and accelerators.has_cuda_plugin():
         return (
             "JAX's CUDA plugin is installed, but this machine has no NVIDIA driver or GPU, so the CPU computes; "
             "set JAX_PLATFORMS=cpu if you want that."

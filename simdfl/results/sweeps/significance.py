@@ -74,7 +74,7 @@ def _pooled_variances(values: np.ndarray, ones: np.ndarray, others: np.ndarray) 
     outcomes. Noise beyond the pair's range, as of a setting that diverges, says nothing against it,
     and nothing about what each seed adds to all settings.
     """
-    pool = values[:: -(-len(values) // MOST_POOLED)]
+    pool = np.unique(values[:: -(-len(values) // MOST_POOLED)], axis=0)  # equal settings are one observation
     both = np.hstack([values[ones], values[others]])
     variances = []
     for some in np.array_split(both[:, None], 1 + len(both) // PAIRS_AT_ONCE):
@@ -84,7 +84,9 @@ def _pooled_variances(values: np.ndarray, ones: np.ndarray, others: np.ndarray) 
         within[(~np.isnan(within)).sum(axis=2) < 2] = np.nan
         of_seed = np.nanmedian(within - np.nanmean(within, axis=2, keepdims=True), axis=1, keepdims=True)
         own = np.nanvar(within - of_seed, axis=2, ddof=1)
-        variances.append([2 * np.nanmean(own, axis=1), (~np.isnan(own)).sum(axis=1)])
+        count = (~np.isnan(own)).sum(axis=1)
+        free = np.maximum(count - 1, 1)  # what each seed adds is estimated from these same settings
+        variances.append([2 * np.nansum(own, axis=1) / free, count])
     return np.hstack(variances)
 
 

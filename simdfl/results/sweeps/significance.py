@@ -22,7 +22,7 @@ FALSE_ALARM = 0.025
 LEAST_SPREAD = 0.25
 """In margins, as rounded figures can agree by chance."""
 ALIKE = 0.5
-"""Two pairs share their noise if their seeds' deviations differ by less than this share of their size."""
+"""Settings or pairs share their noise if their deviations differ by at most this share of their size."""
 SECOND_CHANCE = 2.0
 """The p-value of the second test counts this many times."""
 SLACK = 0.25
@@ -72,22 +72,35 @@ def _pooled_variances(values: np.ndarray, ones: np.ndarray, others: np.ndarray) 
 
     If runs either learn or collapse, a pair's seeds can agree by luck, but other settings then show both
     outcomes. Noise beyond the pair's range, as of a setting that diverges, says nothing against it,
-    and nothing about what each seed adds to all settings.
+    and nothing about what each seed adds to all settings. Settings that share their noise count once.
     """
-    pool = np.unique(values[:: -(-len(values) // MOST_POOLED)], axis=0)  # equal settings are one observation
+    pool = values[:: -(-len(values) // MOST_POOLED)]
+    noises = np.nan_to_num(_deviations(pool) - np.nanmedian(_deviations(pool), axis=0))
+    is_repeated_by = np.triu([_repeats(noises, noise) for noise in noises], 1).astype(np.float32)
     both = np.hstack([values[ones], values[others]])
     variances = []
     for some in np.array_split(both[:, None], 1 + len(both) // PAIRS_AT_ONCE):
         low, high = np.nanmin(some, axis=2, keepdims=True), np.nanmax(some, axis=2, keepdims=True)
         within = np.clip(pool, low, high)
         within[abs(within - pool) > SLACK * (high - low)] = np.nan
-        within[(~np.isnan(within)).sum(axis=2) < 2] = np.nan
-        of_seed = np.nanmedian(within - np.nanmean(within, axis=2, keepdims=True), axis=1, keepdims=True)
+        is_within = (~np.isnan(within)).sum(axis=2) > 1
+        within[~is_within | (is_within @ is_repeated_by > 0)] = np.nan
+        of_seed = np.nanmedian(_deviations(within), axis=1, keepdims=True)
         own = np.nanvar(within - of_seed, axis=2, ddof=1)
         count = (~np.isnan(own)).sum(axis=1)
         free = np.maximum(count - 1, 1)  # what each seed adds is estimated from these same settings
         variances.append([2 * np.nansum(own, axis=1) / free, count])
     return np.hstack(variances)
+
+
+def _deviations(values: np.ndarray) -> np.ndarray:
+    """Return how far each seed lies from the mean of its setting."""
+    return values - np.nanmean(values, axis=-1, keepdims=True)
+
+
+def _repeats(noises: np.ndarray, noise: np.ndarray) -> np.ndarray:
+    """Return which rows of `noises` are nearly the same as `noise`."""
+    return np.linalg.norm(noises - noise, axis=1) <= ALIKE * np.linalg.norm(noise)
 
 
 def judge(families: Sequence[Pairs], margin: float, settings: int) -> list[Judged]:
@@ -145,8 +158,7 @@ def _count_distinct(families: Sequence[Pairs], least: float) -> int:
         noises += list(np.nan_to_num(pairs.gaps - pairs.mean[:, None])[pairs.variance > least])
     left = np.array(noises)
     while len(left) and distinct < MOST_POOLED:
-        apart = np.minimum(*(np.linalg.norm(left - sign * left[0], axis=1) for sign in (1, -1)))
-        left, distinct = left[apart > ALIKE * np.linalg.norm(left[0])], distinct + 1
+        left, distinct = left[~(_repeats(left, left[0]) | _repeats(left, -left[0]))], distinct + 1
     return quiet + distinct
 
 

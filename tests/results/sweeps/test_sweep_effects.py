@@ -9,14 +9,17 @@ from scipy.stats import false_discovery_control, ttest_rel
 from simdfl.results.sweeps.design import design_of
 from simdfl.results.sweeps.effects import CLEAR, SMALL, UNCLEAR, effects
 from simdfl.results.sweeps.estimates import drawable
-from simdfl.results.sweeps.significance import _adjusted, _holm_level
+from simdfl.results.sweeps.significance import _adjusted, _holm_level, paired
 from tests.results.made_up_sweeps import answer_on, sweep_of, verdicts
 
 PROTOCOL, UPLINK, LATENCY = "protocol.name", "network.uplink_mbps", "network.latency_ms"
 
 
-def shares_found_and_false(noise, factor, tables, is_skewed=False):
-    """Return how often a low uplink's effect on one of two protocols is found, and how often any other is."""
+def shares_found_and_false(noise, factor, tables, is_skewed=False, own=0.0):
+    """Return how often a low uplink's effect on one of two protocols is found, and how often any other is.
+
+    Skewed noise is the same at both latencies, but for a normal part of the relative size `own`.
+    """
     grid = product("PQ", (10, 100, 1000), (10, 200), "ab")
     made = sweep_of([PROTOCOL, UPLINK, LATENCY, "attack"], {point: {"step_s": [1.0] * 3} for point in grid})
     design, rng = design_of(made, drawable(made)), np.random.default_rng(0)
@@ -25,9 +28,10 @@ def shares_found_and_false(noise, factor, tables, is_skewed=False):
     found = false = 0
     for _ in range(tables):
         errors = rng.normal(size=len(runs))
-        if is_skewed:  # also the same at both latencies, and three times as wide under one attack
+        if is_skewed:  # also three times as wide under one attack
             shared = runs.groupby([PROTOCOL, UPLINK, "attack", "seed"]).ngroup()
-            errors = (rng.exponential(size=len(runs)) - 1)[shared] * np.where(runs["attack"] == "b", 3, 1)
+            errors = (rng.exponential(size=len(runs)) - 1)[shared] + own * errors
+            errors *= np.where(runs["attack"] == "b", 3, 1)
         of_seed = rng.normal(0, 0.06, 3)[runs["seed"]]
         runs["step_s"] = np.exp(noise * errors + of_seed + np.log(factor) * is_slowed)
         clear = [one for one in effects(design, "step_s") if one.verdict == CLEAR]
@@ -59,6 +63,21 @@ def test_false_effects_are_rare_under_any_noise(noise, factor, is_skewed):
     found, false = shares_found_and_false(noise, factor, 1000, is_skewed)
     print(f"found in {found:.1%}, a false one in {false:.1%}")
     assert false <= 0.05
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("own", [0.001, 0.1])
+def test_false_effects_are_rare_where_settings_nearly_repeat_their_noise(own):
+    assert shares_found_and_false(0.1, 1.0, 500, is_skewed=True, own=own)[1] <= 0.05
+
+
+@pytest.mark.parametrize("change", [0, 0.001, [0.001, -0.002, 0.001]], ids=["equal", "shifted", "nearly equal"])
+def test_a_setting_that_repeats_another_lends_nothing(change):
+    values = np.array([[0.5, 0.6, 0.7], [0.8, 0.7, 0.9], [0.6, 0.85, 0.55]])
+    pair = np.array([0]), np.array([1])
+    once, twice = paired(values, *pair), paired(np.vstack([values, values + change]), *pair)
+    assert once.neighbours == twice.neighbours == 3
+    assert twice.pooled == pytest.approx(once.pooled)
 
 
 def test_the_test_is_scipy_s_paired_one_on_logarithms():

@@ -46,9 +46,6 @@ try:
 except ImportError:
     pytest.skip("needs Ethereum's execution specifications, which make test installs", allow_module_level=True)
 
-interpreter.get_valid_jump_destinations = cache(interpreter.get_valid_jump_destinations)
-"""The specifications look for jump destinations anew in every call, most of their time; code does not change."""
-
 GAS_CAP = 1 << 24
 BLOCK_GAS_LIMIT = 60_000_000
 CHAIN_ID = 1

@@ -1,11 +1,14 @@
 """The contracts in Python and their compiled twins do the same: success, events, storage, balances.
 
-The default tests make some thousand calls, the slow ones at least 3,000 of every contract.
+The default tests make some thousand calls, the slow ones at least 3,000 of every contract. The long plays run on
+anvil if it is installed, as the execution specifications take twice as long.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from random import Random
 from typing import Any
 
@@ -15,6 +18,7 @@ from contracts_model import Call, Finding
 from contracts_model.court import Kind
 from contracts_model.rewards import payout_digest
 from tests.evm.anchorage import AnchorDouble, AnchorPlay
+from tests.evm.anvil import Anvil, find_anvil
 from tests.evm.double import STRANGER, Double, EelsEvm
 from tests.evm.eels import compile_vyper
 from tests.evm.improvise import SETTINGS, Play
@@ -29,17 +33,27 @@ REFUSE = bytes.fromhex("5f5ffd")
 """Code that always reverts."""
 
 
+@contextmanager
+def fastest_evms() -> Iterator[Callable[[], Anvil | EelsEvm]]:
+    """Yield a function that returns a new EVM; their processes end with the block."""
+    program = find_anvil()
+    with ExitStack() as started:
+        yield lambda: started.enter_context(closing(Anvil(program))) if program else EelsEvm()
+
+
 def play(seed: int, calls: int = CALLS) -> Counter[str]:
     """Play once; any difference raises; return how often each function was called."""
-    stage = Double(EelsEvm(), **SETTINGS[seed % len(SETTINGS)])
-    Play(stage, Random(seed)).run(calls)
+    with fastest_evms() as new_evm:
+        stage = Double(new_evm(), **SETTINGS[seed % len(SETTINGS)])
+        Play(stage, Random(seed)).run(calls)
     return Counter(stage.made)
 
 
 def play_anchor(seed: int, calls: int = CALLS) -> Counter[str]:
     """The same for the anchor on a base chain."""
-    stage = AnchorDouble(EelsEvm())
-    AnchorPlay(stage, Random(seed)).run(calls)
+    with fastest_evms() as new_evm:
+        stage = AnchorDouble(new_evm())
+        AnchorPlay(stage, Random(seed)).run(calls)
     return Counter(event.name for event in stage.log) + Counter(stage.made)
 
 
@@ -48,24 +62,10 @@ def test_jobs_of_all_kinds_run_alike(kind: int) -> None:
     assert play(kind).total() > 40
 
 
-@pytest.mark.parametrize("scene", PLAYS)
-def test_pauses_run_alike(scene) -> None:
-    scene(lambda **terms: Double(EelsEvm(), **terms))
-
-
-@pytest.mark.parametrize("scene", tally_plays.PLAYS)
-def test_tallies_run_alike(scene) -> None:
-    scene(lambda **terms: Double(EelsEvm(), **terms))
-
-
-@pytest.mark.parametrize("scene", grace_plays.PLAYS)
-def test_graces_run_alike(scene) -> None:
-    scene(lambda **terms: Double(EelsEvm(), **terms))
-
-
-@pytest.mark.parametrize("scene", repeat_plays.PLAYS)
-def test_repeats_run_alike(scene) -> None:
-    scene(lambda **terms: Double(EelsEvm(), **terms))
+@pytest.mark.parametrize("scene", [*PLAYS, *tally_plays.PLAYS, *grace_plays.PLAYS, *repeat_plays.PLAYS])
+def test_pauses_tallies_graces_and_repeats_run_alike(scene) -> None:
+    with fastest_evms() as new_evm:
+        scene(lambda **terms: Double(new_evm(), **terms))
 
 
 def test_anchors_run_alike() -> None:

@@ -39,6 +39,9 @@ SPOKEN = {
 }
 """What the theme lacks for people who hear a page or use no mouse."""
 
+STRIDE = 4
+"""Neighbouring pages are spread over so many parts of the order of reading."""
+
 project = "simdfl"
 author = "The simdfl maintainers"
 version = release = simdfl.__version__
@@ -65,6 +68,10 @@ nb_merge_streams = True
 
 def setup(app):
     """Make the sidebar, put the lessons where they can be played, and check the built site."""
+
+    def spread_notebooks(app, environment, names):
+        """Mix the folders, as a reader gets consecutive pages, and most notebooks lie in one folder."""
+        names[:] = [name for first in range(STRIDE) for name in names[first::STRIDE]]
 
     def add_sidebar(app, name, source):
         """Make the sidebar from the contents."""
@@ -104,6 +111,7 @@ def setup(app):
                 reader.kill()
 
     app.connect("build-finished", end_readers)
+    app.connect("env-before-read-docs", spread_notebooks)
     app.connect("source-read", add_sidebar)
     app.connect("doctree-resolved", tidy)
     app.connect("build-finished", finish)

@@ -12,7 +12,7 @@ import pytest
 from adversaries.faults import Fault
 from simdfl.aggregation import ContextRule, Outcome
 from simdfl.errors import UserError
-from simdfl.learning.engine import fused_rounds, lanes
+from simdfl.learning.engine import fused_rounds, gradients, lanes
 from simdfl.learning.poison import Relabel
 from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.scenario.from_python import load_given
@@ -72,6 +72,21 @@ def test_idle_clients_hold_neither_weights_nor_updates():
     assert holders == made.peers[0].job.contributors(20)
     assert not any(peer.inbox.everything() for peer in made.peers)
     assert len(made.training.engine._alive) <= 5 * 4
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("room", "most"), [(0.5, 1), (2.5, 2)])
+def test_queued_rounds_keep_to_their_memory(monkeypatch, room, most):
+    """The `room` is in updates; one round must run even if its update is larger."""
+    monkeypatch.setattr(fused_rounds, "CACHED_WEIGHTS", 1)
+    made = world(120, 60, {"protocol.steps": 1})
+    engine, queued = made.training.engine, []
+    compute = engine._compute
+    monkeypatch.setattr(gradients, "QUEUED_BYTES", int(room * made.training.genesis.params.nbytes))
+    monkeypatch.setattr(engine._threads, "count", lambda: 1)
+    monkeypatch.setattr(engine, "_compute", lambda launch: queued.append(len(launch)) or compute(launch))
+    made.run()
+    assert (sum(queued), max(queued)) == (60, most)
 
 
 @pytest.mark.extended

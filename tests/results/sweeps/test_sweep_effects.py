@@ -68,7 +68,8 @@ def test_false_effects_are_rare_under_any_noise(noise, factor, is_skewed):
 @pytest.mark.slow
 @pytest.mark.parametrize("own", [0.001, 0.1])
 def test_false_effects_are_rare_where_settings_nearly_repeat_their_noise(own):
-    assert shares_found_and_false(0.1, 1.0, 500, is_skewed=True, own=own)[1] <= 0.05
+    """The share is about 4 %, so fewer tables would not tell it from the bound."""
+    assert shares_found_and_false(0.1, 1.0, 2000, is_skewed=True, own=own)[1] <= 0.05
 
 
 @pytest.mark.parametrize("change", [0, 0.001, [0.001, -0.002, 0.001]], ids=["equal", "shifted", "nearly equal"])

@@ -113,8 +113,8 @@ class Job:
 
     def __init__(self, manifest: dict[str, Any]) -> None:
         self._configuration = manifest["configuration"]
-        revision = [int(number) for number in re.findall(r"\d+", manifest.get("version", "0"))]
-        self._keeps_powers = revision < [0, 10, 0, 3] or self["learning.local_steps.moments"] == "rescaled"
+        self.revision = [int(number) for number in re.findall(r"\d+", manifest.get("version", "0"))]
+        self._keeps_powers = self.revision < [0, 10, 0, 3] or self["learning.local_steps.moments"] == "rescaled"
         for key, values in COVERED.items():
             require(self[key] in values, f"this checker does not cover {key}: {self[key]!r}")
         require(self["learning.batch_size"] != "full", "this checker does not cover learning.batch_size: full")
@@ -282,7 +282,7 @@ def derive(folder: Path) -> Derived:
     """Compute all steps of a run again, or raise :class:`NotDerived`."""
     manifest, deployment = (json.loads((folder / f"{n}.json").read_text()) for n in ("manifest", "deployment"))
     job = Job(manifest)
-    run = name_run(manifest, deployment, job["chain.profile"])
+    run = name_run(manifest, deployment, job["chain.profile"] if job.revision < [0, 11] else "")
     roots, named, secrets = defaultdict(set), defaultdict[int, Counter[bytes]](Counter), defaultdict(set)
     group, recovered = job["beacon.group"], defaultdict(set)
     is_unpacked = job["contracts.absence"] == "pause" or (job["beacon.threshold_percent"] or 100) <= 50

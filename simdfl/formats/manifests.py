@@ -6,7 +6,8 @@ from typing import Any
 from simdfl.formats.defaults import complete_keys, complete_parameters, fill_empty_shares, frozen
 from simdfl.formats.old_keys import move_partition
 from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, RIGHT_RESULTS, SAFE_DEFAULTS, SPARE_STEPS
-from simdfl.scenario.manifest_settings import FORMAT, name_draws
+from simdfl.scenario.contract_terms import name_manifest
+from simdfl.scenario.manifest_settings import FORMAT
 
 SPARSE = "simdfl.manifest.v2"
 """The format whose ``configuration`` has only what differs from the defaults, and which has no ``draws``."""
@@ -24,6 +25,20 @@ ADDED_SINCE: dict[str, dict[str, Any]] = {
     RIGHT_RESULTS: {"overlap": False},
 }
 """By the revision of a manifest in today's format, the keys of ``protocol`` that it lacks, as they were then."""
+_BESIDE_DRAWS = ("rollback_steps", "checks", "replay_steps")
+"""The keys of ``protocol`` that had no part in the draws of a sparse manifest."""
+
+
+def _draws_of_sparse(manifest: dict[str, Any]) -> bytes:
+    """Return what seeds the draws of a sparse manifest: the digest of all that does not describe its machine."""
+    settings = dict(manifest["configuration"])
+    if settings.get("beacon", {}).get("paired"):
+        return name_manifest({})
+    protocol = {key: value for key, value in settings.pop("protocol", {}).items() if key not in _BESIDE_DRAWS}
+    if protocol:
+        settings["protocol"] = protocol
+    job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic", "code")}
+    return name_manifest(job | {"configuration": settings})
 
 
 def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
@@ -43,7 +58,7 @@ def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
             if manifest["version"] != RIGHT_RESULTS:
                 fill_empty_shares(settings["learning"])
             return manifest | {"configuration": settings}
-        draws = name_draws(manifest)
+        draws = _draws_of_sparse(manifest)
         move_partition(settings)
         complete_keys(settings, "job")
         settings["protocol"] |= ADDED_SINCE[RIGHT_RESULTS]

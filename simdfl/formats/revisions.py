@@ -55,6 +55,9 @@ RIGHT_RESULTS = "0.10.0.dev3"
 HOSTS = "0.10.0.dev4"
 """The revision from which hosts take time to handle messages, and updates can overlap with their exchange."""
 
+SEEDED_DRAWS = "0.11.0.dev0"
+"""The revision from which a job's draws follow from its seed, data and first weights, and from no other key."""
+
 REVISIONS = (
     FIRST,
     AS_LIBRARIES_DO,
@@ -71,6 +74,7 @@ REVISIONS = (
     SPARE_STEPS,
     RIGHT_RESULTS,
     HOSTS,
+    SEEDED_DRAWS,
 )
 """All that an audit can execute, oldest first. The last is :data:`simdfl.REVISION`."""
 

@@ -13,6 +13,7 @@ from simdfl.formats.revisions import (
     REVISIONS,
     RIGHT_RESULTS,
     SAFE_DEFAULTS,
+    SEEDED_DRAWS,
     is_before,
 )
 
@@ -37,6 +38,12 @@ class Rules:
             "has_patience": not is_before(self.revision, PROGRESS),
             "eases_returns": not is_before(self.revision, SAFE_DEFAULTS),
         }
+
+    def chain_in_name(self, settings: Any) -> str:
+        """Return the argument `chain` of :func:`~simdfl.scenario.contract_terms.name_run`."""
+        if is_before(self.revision, SEEDED_DRAWS) and not settings.beacon.paired:
+            return str(settings.chain.profile)
+        return ""
 
     @property
     def of_exclusions(self) -> dict[str, bool]:

@@ -35,8 +35,6 @@ MUST_APPLY = Mark("It is refused, in place of a notice, if none of the protocols
 DERIVED = Mark("Unless it is stated, a verified job derives it; see :mod:`simdfl.scenario.verification`.")
 HALF_PERCENT = 50
 """Shares that recover the secret of a dealing with only one, % of the receivers."""
-BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks", "replay_steps", "spare_steps", "overlap"})
-"""The keys of the section ``protocol`` that a job declares, but from which none of its random draws follow."""
 
 
 @dataclass(frozen=True)

@@ -15,9 +15,7 @@ from pydantic import BaseModel
 from simdfl.notices import INERT_KEY, Notice
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.scenario.applicability import (
-    BESIDE_CONTRACTS,
     DERIVED,
-    UNDECLARED,
     NoEffect,
     is_within,
     marked,
@@ -78,7 +76,6 @@ def has_own_graph(scenario: Scenario) -> bool:
     )
 
 
-REDRAWS = ", though the job's random draws may follow from it"
 DERIVED_KEYS = frozenset(marked(Scenario, DERIVED))
 CONDITIONS = tuple(
     (mark, frozenset(key for key in marks_by_key(Scenario) if is_within(key, [path])))
@@ -128,10 +125,7 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
         if not traits.uses(key):
             yield key, f"in the protocol {protocol!r}"
         elif found := _condition(scenario, key):
-            is_declared = traits.has_stakes and not is_within(key, marked(Scenario, UNDECLARED))
-            is_drawn_from = is_declared and key.removeprefix("protocol.") not in BESIDE_CONTRACTS
-            redraws = is_drawn_from and not scenario.beacon.paired
-            yield key, found.words + REDRAWS * redraws
+            yield key, found.words
 
 
 def _condition(scenario: Scenario, key: str) -> NoEffect | None:
@@ -147,7 +141,7 @@ def idle_keys(scenario: Scenario) -> Iterator[Idle]:
     is_graph_harmless = protocol_traits(scenario).is_star or scenario.topology.name == "complete"
     for key, words in inert_keys(scenario):
         if is_within(key, ASKING) and not (is_graph_harmless and is_within(key, ["topology"])):
-            yield Idle(key, f"{key} has no effect {words.removesuffix(REDRAWS)}", _way_out(scenario, key))
+            yield Idle(key, f"{key} has no effect {words}", _way_out(scenario, key))
 
 
 def _way_out(scenario: Scenario, key: str) -> str:

@@ -6,14 +6,15 @@ from typing import Any
 
 from pydantic import ValidationError, create_model
 
-from simdfl.scenario.applicability import BESIDE_CONTRACTS, UNDECLARED, by_section, marked
+from simdfl.crypto.hashing import digest_of_pieces
+from simdfl.scenario.applicability import UNDECLARED, by_section, marked
 from simdfl.scenario.contract_terms import name_manifest
 from simdfl.scenario.fields import Section
 from simdfl.scenario.schema import Scenario
 
 FORMAT = "simdfl.manifest.v3"
 """A reader demands every declared key, so :mod:`simdfl.formats.manifests` must add a new one to stored runs."""
-DRAWS_LABEL = "simdfl.manifest.v2"
+DRAWS_LABEL = "simdfl/draws"
 """Hashed into the name of a job's draws; another text would change every draw."""
 _UNDECLARED = by_section(marked(Scenario, UNDECLARED))
 OUTSIDE = set(_UNDECLARED[""])
@@ -38,33 +39,15 @@ def declare(scenario: Any) -> dict[str, Any]:
     return scenario.model_dump(mode="json", exclude=_excluded())
 
 
-def deviations(scenario: Any) -> dict[str, Any]:
-    """Return the declared settings that differ from the defaults. A new key moves none of them."""
-    excluded = _excluded()
-    if scenario.learning.privacy.data == "public":
-        excluded["learning"]["privacy"] = True
-    settings = scenario.model_dump(mode="json", exclude=excluded, exclude_defaults=True)
-    rounds = settings.get("learning", {}).get("local_steps") or {}
-    if rounds.get("moments") == "reset" and not scenario.protocol.replay_steps:
-        del rounds["moments"]  # without replays, that is the default of a job
-    return {key: value for key, value in settings.items() if value != {}}
+def name_draws(scenario: Scenario, dataset_root: bytes, first_weights: memoryview) -> bytes:
+    """Return the digest that seeds a job's draws: of its seed, its data and its first weights.
 
-
-def name_draws(manifest: dict[str, Any]) -> bytes:
-    """Return the digest that seeds a job's draws, given a manifest whose configuration has the `deviations`.
-
-    It leaves out what the manifest says of versions, source files and the processor: a seed gives the same draws
-    wherever data and first weights are the same. It leaves out :data:`.BESIDE_CONTRACTS` too, so that a job has
-    the same draws with these keys and without. With ``beacon.paired`` nothing is left, as the manifest's
-    deadlines follow from links and devices.
+    No other setting enters it, so a job keeps its validators and batches when a key or a default changes.
+    With ``beacon.paired`` it is one value for all jobs, so that those with other data or models draw alike too.
     """
-    settings = dict(manifest["configuration"])
-    if settings.get("beacon", {}).get("paired"):
+    if scenario.beacon.paired:
         return name_manifest({})
-    protocol = {key: value for key, value in settings.pop("protocol", {}).items() if key not in BESIDE_CONTRACTS}
-    job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic", "code")}
-    settings |= {"protocol": protocol} if protocol else {}
-    return name_manifest(job | {"format": DRAWS_LABEL, "configuration": settings})
+    return digest_of_pieces(DRAWS_LABEL, [str(scenario.seed).encode()], [dataset_root], [first_weights])
 
 
 def complete(declared: Any) -> Any:

@@ -7,7 +7,6 @@ import yaml
 
 from simdfl.network.hosts import HOSTS
 from simdfl.scenario import load, loads, show
-from simdfl.scenario.manifest_settings import deviations
 from simdfl.simulation.assembly.chains import given_profile
 
 RELEASES = Path(__file__).parents[1] / "releases"
@@ -40,12 +39,11 @@ def test_a_scenario_that_is_written_out_today_keeps_todays_hosts_and_chain():
         ("arbitrum", (0.25, 2, 8, 10**7, 10**7)),
     ],
 )
-def test_a_stored_rollup_keeps_its_rules_and_its_job_the_same_draws(name, rule):
+def test_a_stored_rollup_keeps_its_rules(name, rule):
     stored = stored_before_hosts(f"chain.profile={name}").scenario
     chain = given_profile(stored.chain)
     found = chain.block_time_s, chain.elasticity, chain.denominator, chain.min_base_fee_wei, chain.base_fee_wei
     assert (found, stored.network.host.name) == (rule, "ideal")
-    assert deviations(stored) == deviations(load("quick", [f"chain.profile={name}"]).scenario)
 
 
 def test_a_stored_baseline_keeps_its_rollup_too():

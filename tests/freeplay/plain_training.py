@@ -43,7 +43,7 @@ def plain_weights(files: Mapping[str, bytes]) -> np.ndarray:
     settings = complete(manifest["configuration"])
     owner, invited = bytes.fromhex(deployment["owner"]), [bytes.fromhex(m) for m in deployment["members"]]
     late = deployment["latecomers"]
-    run = name_run(bytes.fromhex(manifest["draws"]), settings, owner, invited, late)
+    run = name_run(bytes.fromhex(manifest["draws"]), owner, invited, late)
     terms = make_terms(settings, run, owner, invited, late)
     outputs: dict[int, bytes] = {}
     counted: dict[int, list[int]] = {}

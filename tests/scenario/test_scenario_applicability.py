@@ -12,7 +12,7 @@ from simdfl.scenario.applicability import LIVE, UNDECLARED, Mark, NoEffect, fiel
 from simdfl.scenario.catalogue import KINDS_AT
 from simdfl.scenario.fields import Registered, Section
 from simdfl.scenario.inert_keys import inert_keys
-from simdfl.scenario.manifest_settings import declare, deviations
+from simdfl.scenario.manifest_settings import declare
 from simdfl.scenario.resolve.files import FILE_KEYS
 
 FIELDS = fields_by_key(Scenario)
@@ -45,7 +45,6 @@ def test_an_undeclared_key_is_left_out_at_any_depth():
     assert declared["learning"]["privacy"] == {"data": "private", "dp": None}
     assert "nominal_parameters" not in declared["learning"]
     assert "peers" not in declared
-    assert deviations(scenario) == {"learning": {"privacy": {"data": "private"}}}
 
 
 def test_protocols_list_only_keys_that_exist():

@@ -21,9 +21,10 @@ from simdfl.protocols.verified.contributions import Valuation
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import overlaps
 from simdfl.scenario.contract_terms import assumed_byzantine, deadlines, make_terms, name_run, threshold_percent
-from simdfl.scenario.manifest_settings import FORMAT, declare, deviations, name_draws
+from simdfl.scenario.manifest_settings import FORMAT, declare, name_draws
 from simdfl.scenario.sections.learning import PartitionConfig
 from simdfl.simulation.world import World
+from simdfl.support.canonical_bytes import canonical_values
 from simdfl.units import ETHER
 
 PEER_BALANCE_WEI = 1_000 * ETHER
@@ -48,26 +49,27 @@ def arithmetic_class(training: Training, batch_size: int | str, name: str) -> di
 def make_manifest(scenario: Scenario, training: Training) -> dict[str, Any]:
     """Return everything that the job declares before it starts."""
     section, model = scenario.learning, training.engine.model
-    stated, resolved = deviations(scenario), _resolved(scenario)
+    resolved = _resolved(scenario)
     if listed := _listed_partition(scenario, training):
-        stated.setdefault("learning", {})["partition"] = listed
         resolved["learning"]["partition"] = PartitionConfig(**listed).model_dump()
     has_own_function = any(is_own(part.name) for part in (section.loss, section.augmentation) if part)
     binds_code = section.bind_code or isinstance(model, ModuleModel) or has_own_function
     hashes = {"base": dict(model.base_hashes), "code": code_hashes(resolved["learning"]) if binds_code else {}}
-    manifest = {
+    dataset_root = training.engine.dataset.merkle_root()
+    first_weights = canonical_values(training.genesis.params).data
+    return {
         "format": FORMAT,
         "version": REVISION,
         "configuration": resolved,
         "n_parameters": training.n_parameters,
         "dataset": training.engine.dataset.name,
-        "dataset_root": training.engine.dataset.merkle_root().hex(),
+        "dataset_root": dataset_root.hex(),
         "shard_roots": [] if training.shards is None else [root.hex() for root in training.shards.roots],
         **{field: files for field, files in hashes.items() if files},
         "genesis": training.genesis.digest.hex(),
         "arithmetic": arithmetic_class(training, section.batch_size, scenario.protocol.arithmetic.name),
+        "draws": name_draws(scenario, dataset_root, first_weights).hex(),
     }
-    return manifest | {"draws": name_draws(manifest | {"configuration": stated}).hex()}
 
 
 def _resolved(scenario: Scenario) -> dict[str, Any]:
@@ -127,7 +129,7 @@ def deploy(
     late: tuple[int, ...],
 ) -> Job:
     """Deploy the job's contracts with funded accounts."""
-    run = name_run(bytes.fromhex(world.manifest["draws"]), scenario, owner.address, addresses, late)
+    run = name_run(bytes.fromhex(world.manifest["draws"]), owner.address, addresses, late)
     terms = make_terms(scenario, run, owner.address, addresses, late)
     return Job(terms, ChainHost(scheme), first_balances(terms, scenario.protocol.anchoring.policy == "epoch"))
 

@@ -60,9 +60,9 @@ def test_a_condition_that_leaves_out_no_update_changes_no_weight(condition):
     assert run(CONDITIONS[condition]).params.tobytes() == unchanged().tobytes()
 
 
-def test_without_the_key_a_deadline_changes_the_draws():
+def test_without_the_key_other_epochs_change_the_draws():
     unpaired = {"beacon.paired": False}
-    assert not np.array_equal(run(unpaired).params, run(unpaired, CONDITIONS["deadline"]).params)
+    assert not np.array_equal(run(unpaired).params, run(unpaired, CONDITIONS["epochs"]).params)
 
 
 @pytest.mark.parametrize("changes", [{}, {"beacon.scheme": "ideal"}, {"protocol.name": "btard"}])

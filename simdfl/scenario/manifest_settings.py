@@ -9,7 +9,7 @@ from pydantic import ValidationError, create_model
 from simdfl.crypto.hashing import digest_of_pieces
 from simdfl.scenario.applicability import UNDECLARED, by_section, marked
 from simdfl.scenario.contract_terms import name_manifest
-from simdfl.scenario.fields import Section
+from simdfl.scenario.job_settings import JobSettings
 from simdfl.scenario.schema import Scenario
 
 FORMAT = "simdfl.manifest.v3"
@@ -34,7 +34,7 @@ def _excluded() -> dict[str, Any]:
     return tree | dict.fromkeys(OUTSIDE, True)
 
 
-def declare(scenario: Any) -> dict[str, Any]:
+def declare(scenario: JobSettings) -> dict[str, Any]:
     """Return all declared settings of a scenario, as JSON values."""
     return scenario.model_dump(mode="json", exclude=_excluded())
 
@@ -50,7 +50,7 @@ def name_draws(scenario: Scenario, dataset_root: bytes, first_weights: memoryvie
     return digest_of_pieces(DRAWS_LABEL, [str(scenario.seed).encode()], [dataset_root], [first_weights])
 
 
-def complete(declared: Any) -> Any:
+def complete(declared: Any) -> JobSettings:
     """Return declared settings as an object whose sections and keys are a scenario's.
 
     Raises
@@ -69,23 +69,18 @@ def complete(declared: Any) -> Any:
 
 
 @cache
-def _settings() -> type[Section]:
+def _settings() -> type[JobSettings]:
     """Return the declared part of a scenario as a model, without the checks that need the other parts."""
     fields: dict[str, Any] = {
         name: (field.annotation, field) for name, field in Scenario.model_fields.items() if name not in OUTSIDE
     }
-    return create_model("DeclaredSettings", __base__=Section, **fields)
+    return create_model("DeclaredSettings", __base__=JobSettings, **fields)
 
 
-def learning_rate(settings: Any) -> dict[str, Any]:
+def learning_rate(settings: JobSettings) -> dict[str, Any]:
     """Return the schedule as :func:`~simdfl.learning.optimisation.optimisers.make_optimiser` takes it.
 
     A cosine ends with the run unless told otherwise.
-
-    Parameters
-    ----------
-    settings : Scenario, or what :func:`complete` returns
-        What the job declares.
     """
     optimiser = settings.learning.optimiser
     return dict(optimiser.schedule.completed(optimiser.learning_rate, settings.protocol.steps))

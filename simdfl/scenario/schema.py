@@ -21,7 +21,8 @@ from simdfl.scenario.applicability import (
     uses_overlay,
 )
 from simdfl.scenario.editor_schema import narrowed, widened
-from simdfl.scenario.fields import Label, Path, Section, Whole, check_all, first_repeated, mistake
+from simdfl.scenario.fields import Label, Path, Whole, check_all, first_repeated, mistake
+from simdfl.scenario.job_settings import JobSettings
 from simdfl.scenario.privacy_checks import check_privacy
 from simdfl.scenario.sections import (
     AdversaryGroup,
@@ -48,7 +49,7 @@ RESERVED_BASELINE = "main"
 SCHEMA_FILE = pathlib.Path(__file__).parents[2] / "scenarios" / "scenario.schema.json"
 
 
-class Scenario(Section):
+class Scenario(JobSettings):
     """One simulated training run and the baselines to compare it with."""
 
     name: Annotated[Label, LIVE, UNDECLARED] = Field(

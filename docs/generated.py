@@ -51,6 +51,7 @@ from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.protocols.node import Node
 from simdfl.results.metrics import columns
 from simdfl.results.text.plain_text import sections
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.keys import schema_at
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sections import RuleConfig
@@ -142,9 +143,9 @@ CONSTANTS = {
 """The constants that the manual relies on, by subject and by the module that defines them."""
 FEATURES: tuple[dict[str, Callable[[Traits], bool]], ...] = (
     {
-        "aggregator": lambda traits: traits.uses("protocol.rule"),
-        "client sampling": lambda traits: traits.uses("protocol.participation"),
-        "worker momentum": lambda traits: traits.uses("learning.worker_momentum"),
+        "aggregator": lambda traits: uses(traits, "protocol.rule"),
+        "client sampling": lambda traits: uses(traits, "protocol.participation"),
+        "worker momentum": lambda traits: uses(traits, "learning.worker_momentum"),
         "local DP": lambda traits: not traits.can_remove,
         "central DP": lambda traits: traits.adds_central_noise,
         "hides updates": lambda traits: traits.hides_updates,
@@ -152,9 +153,9 @@ FEATURES: tuple[dict[str, Callable[[Traits], bool]], ...] = (
     {
         "synchronous": lambda traits: traits.is_synchronous,
         "own models": lambda traits: traits.has_own_models,
-        "membership": lambda traits: traits.uses("membership"),
+        "membership": lambda traits: uses(traits, "membership"),
         "validators": lambda traits: traits.can_remove,
-        "stakes": lambda traits: traits.uses("contracts.deposit_wei"),
+        "stakes": lambda traits: uses(traits, "contracts.deposit_wei"),
         "audit": lambda traits: traits.has_stakes,
     },
 )

@@ -6,7 +6,7 @@ from contracts_model.incentives import MINUTE_WEI, derive_deposit
 from simdfl.auditing.inspection import Outcome
 from simdfl.crypto.beacon import COMMIT_SCHEMES
 from simdfl.data.readers import READERS
-from simdfl.scenario.applicability import can_convict
+from simdfl.scenario.conflicts import can_convict
 
 THIRD_PERCENT = 33
 LARGEST_RADIUS = 100

@@ -17,7 +17,7 @@ def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out
     with importing():
         from simdfl.execution.workers import start_server
         from simdfl.scenario import load
-        from simdfl.scenario.applicability import HALF_PERCENT
+        from simdfl.scenario.conflicts import HALF_PERCENT
         from simdfl.scenario.verification import derived_values
     loaded = load(scenario, overrides, seed=seed, out=out)
     is_packed = loaded.scenario.beacon.threshold_percent is None

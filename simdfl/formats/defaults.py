@@ -1,7 +1,7 @@
 """Stored settings, completed with the defaults of their own release and never with today's.
 
 Until revision 0.10.0.dev0, a manifest listed only what differed from the defaults, and no default ever changed.
-``defaults.yaml`` has them.
+``defaults.yaml`` has them. A key that was added since then says on its field which value stored runs had.
 """
 
 from collections.abc import Mapping
@@ -30,6 +30,15 @@ def complete_keys(settings: Settings, table: str) -> None:
         for section in found if isinstance(found, list) else [found]:
             if isinstance(section, dict):
                 section.update({name: deepcopy(defaults[name]) for name in defaults if name not in section})
+
+
+def add_later_keys(settings: Settings, former: Mapping[str, Any]) -> None:
+    """Give stored settings the keys that did not exist yet, with their `former` values by dotted key."""
+    for key, value in former.items():
+        *path, name = key.split(".")
+        section = value_at(settings, path)
+        if isinstance(section, dict):  # an optional section that the run did not have stays absent
+            section.setdefault(name, deepcopy(value))
 
 
 def complete_parameters(learning: Settings) -> None:

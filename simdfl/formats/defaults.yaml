@@ -1,4 +1,4 @@
-# The defaults of every release up to 0.9.0. Stored runs rest on them: never change a value.
+# The defaults of every release up to 0.9.0. Stored runs rest on them: never change a value, and add no key.
 
 # The keys that a manifest declares, by section.
 job:
@@ -13,7 +13,6 @@ job:
     name: verified
     params: {}
     steps: 100
-    spare_steps: 0
     validators: 2
     checks: 0
     replay_steps: 0
@@ -114,7 +113,6 @@ simulation:
     baselines: {}
     output: {}
   protocol:
-    overlap: false  # a later key, which manifests.py adds to a manifest
     max_deviation: 10.0
     participation: 1.0
     download: null

@@ -3,9 +3,10 @@
 from copy import deepcopy
 from typing import Any
 
-from simdfl.formats.defaults import complete_keys, complete_parameters, fill_empty_shares, frozen
+from simdfl.formats.defaults import add_later_keys, complete_keys, complete_parameters, fill_empty_shares, frozen
 from simdfl.formats.old_keys import move_partition
-from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, RIGHT_RESULTS, SAFE_DEFAULTS, SPARE_STEPS
+from simdfl.formats.revisions import FIRST_COMMIT, RESOLVED, REVISIONS, RIGHT_RESULTS, is_before
+from simdfl.scenario.applicability import former_values
 from simdfl.scenario.contract_terms import name_manifest
 from simdfl.scenario.manifest_settings import FORMAT
 
@@ -18,13 +19,6 @@ WITHDRAWN = {
     f"only commit {FIRST_COMMIT} of simdfl compares it with its folder",
 }
 """Why a file of these formats is not audited."""
-ADDED_SINCE: dict[str, dict[str, Any]] = {
-    RESOLVED: {"spare_steps": 0, "overlap": False},
-    SAFE_DEFAULTS: {"spare_steps": 0, "overlap": False},
-    SPARE_STEPS: {"overlap": False},
-    RIGHT_RESULTS: {"overlap": False},
-}
-"""By the revision of a manifest in today's format, the keys of ``protocol`` that it lacks, as they were then."""
 _BESIDE_DRAWS = ("rollback_steps", "checks", "replay_steps")
 """The keys of ``protocol`` that had no part in the draws of a sparse manifest."""
 
@@ -49,19 +43,21 @@ def upgraded(manifest: dict[str, Any]) -> dict[str, Any]:
     ValueError
         If its configuration has a form that no release has written.
     """
-    if manifest["format"] != SPARSE and str(manifest.get("version")) not in ADDED_SINCE:
+    revision = str(manifest.get("version"))
+    # A manifest of today's revision must state every key itself.
+    if manifest["format"] != SPARSE and revision not in REVISIONS[REVISIONS.index(RESOLVED) : -1]:
         return manifest
     settings = deepcopy(manifest["configuration"])
     try:
         if manifest["format"] != SPARSE:
-            settings.setdefault("protocol", {}).update(ADDED_SINCE[manifest["version"]])
-            if manifest["version"] != RIGHT_RESULTS:
+            add_later_keys(settings, former_values(declared_only=True))
+            if is_before(revision, RIGHT_RESULTS):
                 fill_empty_shares(settings["learning"])
             return manifest | {"configuration": settings}
         draws = _draws_of_sparse(manifest)
         move_partition(settings)
         complete_keys(settings, "job")
-        settings["protocol"] |= ADDED_SINCE[RIGHT_RESULTS]
+        add_later_keys(settings, former_values(declared_only=True))
         complete_parameters(settings["learning"])
         fill_empty_shares(settings["learning"])
         contracts, compression = settings["contracts"], settings["learning"]["compression"]

@@ -16,6 +16,7 @@ from simdfl.formats.revisions import (
     SEEDED_DRAWS,
     is_before,
 )
+from simdfl.scenario.job_settings import JobSettings
 
 
 @dataclass(frozen=True)
@@ -39,10 +40,10 @@ class Rules:
             "eases_returns": not is_before(self.revision, SAFE_DEFAULTS),
         }
 
-    def chain_in_name(self, settings: Any) -> str:
+    def chain_in_name(self, settings: JobSettings) -> str:
         """Return the argument `chain` of :func:`~simdfl.scenario.contract_terms.name_run`."""
         if is_before(self.revision, SEEDED_DRAWS) and not settings.beacon.paired:
-            return str(settings.chain.profile)
+            return settings.chain.profile
         return ""
 
     @property

@@ -1,14 +1,14 @@
 """The ``scenario.yaml`` of a run folder of an earlier release, as a scenario of today."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from simdfl.formats.defaults import Settings, complete_keys, fill_empty_shares, frozen
+from simdfl.formats.defaults import Settings, add_later_keys, complete_keys, fill_empty_shares, frozen
 from simdfl.formats.old_keys import has_removed_keys, move_baseline_partition, move_partition, translate
 from simdfl.notices import Notice
-from simdfl.plugins.protocols import SHIPPED
+from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.support.trees import value_at
 
 SECTIONS = frozenset({"protocol", "peers", "network", "learning", "beacon", "chain", "contracts", "output"})
@@ -19,22 +19,27 @@ NETWORK_KEYS = frozenset(
 """Likewise, of the section ``network``."""
 ROLLUP = re.compile(r"'(optimism|base|arbitrum)'[,}]")
 """The name of a rollup, as a value in the text of a list or mapping."""
-ONCE_IGNORED = {
-    "protocol.checks": 0,
-    "protocol.replay_steps": 0,
-    "protocol.rollback_steps": 0,
-    "protocol.participation": 1.0,
-    "contracts.absence": "penalise",
-    "contracts.grace_percent": 0,
+ONCE_IGNORED: dict[str, tuple[Any, Callable[[Traits], bool]]] = {
+    "protocol.checks": (0, lambda traits: traits.has_stakes),
+    "protocol.replay_steps": (0, lambda traits: traits.can_restart_state),
+    "protocol.rollback_steps": (0, lambda traits: traits.has_stakes),
+    "protocol.participation": (1.0, lambda traits: traits.has_server),
+    "contracts.absence": ("penalise", lambda traits: traits.has_stakes),
+    "contracts.grace_percent": (0, lambda traits: traits.has_stakes),
 }
-"""Keys that are refused where no protocol uses them, with the values that state nothing."""
+"""Keys that releases up to 0.9.0 ignored in most protocols: the value that states nothing, and who read them."""
 
 
-def upgrade(settings: Settings) -> list[Notice]:
+def upgrade(settings: Settings, former: Mapping[str, Any]) -> list[Notice]:
     """Complete a scenario that an earlier release has written out, in today's keys; leave any other as it is.
 
     Such a file is known by its content, since users copy it out of its folder: it has every section, and the
     keys ``learning.privacy.partition`` and ``alpha``.
+
+    Parameters
+    ----------
+    former : mapping
+        By key, the values that runs had before these keys existed.
 
     Returns
     -------
@@ -43,9 +48,9 @@ def upgrade(settings: Settings) -> list[Notice]:
     """
     if not settings.keys() >= SECTIONS:
         return []
-    _add_hosts_and_edition(settings)
+    _add_edition(settings)
     differences = _from_old_keys(settings)
-    _add_protocol_keys(settings)
+    _add_later_keys(settings, former)
     _free_former_defaults(settings)
     return differences
 
@@ -70,24 +75,28 @@ def _from_old_keys(settings: Settings) -> list[Notice]:
     return differences
 
 
-def _add_protocol_keys(settings: Settings) -> None:
-    """Let a file that was written out with every other key of ``protocol`` neither repeat steps nor overlap."""
-    protocol = settings.get("protocol")
-    others = frozen()["job"]["protocol"].keys() - {"spare_steps"}
-    if isinstance(protocol, dict) and protocol.keys() >= others:
-        protocol.setdefault("spare_steps", 0)
-        protocol.setdefault("overlap", False)
+def _is_written_out(settings: Settings, name: str) -> bool:
+    """Return whether a section has the keys that a release wrote; a user's own file has only a few."""
+    if name == "network":
+        written = NETWORK_KEYS
+    else:
+        written = frozenset(frozen()["job"].get(name) or frozen()["simulation"].get(name) or ())
+    section = settings.get(name)
+    return isinstance(section, dict) and bool(written) and section.keys() >= written
 
 
-def _add_hosts_and_edition(settings: Settings) -> None:
-    """Let a file that was written out without ``network.host`` keep its ideal hosts and its former rollups."""
-    network, chain = settings.get("network"), settings.get("chain")
-    if not (isinstance(network, dict) and network.keys() >= NETWORK_KEYS) or "host" in network:
-        return
-    network["host"] = {"name": "ideal", "rate_mbps": None, "exchange_ms": None}
-    if isinstance(server := network.get("server"), dict):
-        server.setdefault("host", None)
-    if isinstance(chain, dict):
+def _add_later_keys(settings: Settings, former: Mapping[str, Any]) -> None:
+    """Give the sections that a release has written out the keys that it did not have."""
+    written_out = {name for name in settings if _is_written_out(settings, name)}
+    if written_out >= SECTIONS:  # then so is the file as a whole, which lacks any later section
+        written_out |= {key for key in former if "." not in key}
+    add_later_keys(settings, {key: value for key, value in former.items() if key.split(".")[0] in written_out})
+
+
+def _add_edition(settings: Settings) -> None:
+    """Let a file that was written out before hosts took time keep its former rollups."""
+    chain = settings.get("chain")
+    if _is_written_out(settings, "network") and "host" not in settings["network"] and isinstance(chain, dict):
         has_rollup = ROLLUP.search(str([chain.get("profile"), settings.get("baselines")]))
         chain.setdefault("edition", "former" if has_rollup else "current")
 
@@ -111,7 +120,7 @@ def _free_former_defaults(settings: Settings) -> None:
 
 def _mixes_in_order(naming: Any) -> bool:
     """Return whether a protocol's name, or a baseline's block, names one that reads the order of gossip."""
-    return any(name in str(naming) and traits.uses("protocol.gossip.order") for name, traits in SHIPPED.items())
+    return any(name in str(naming) and traits.chooses_partners for name, traits in SHIPPED.items())
 
 
 def _accept_guesses(learning: Any) -> None:
@@ -136,8 +145,8 @@ def _drop_idle_keys(settings: Settings) -> None:
     if contracts["absence"] != "pause":
         contracts["grace_percent"] = 0
     if protocol["name"] in SHIPPED and not settings["baselines"]:
-        for key, idle in ONCE_IGNORED.items():
-            if not SHIPPED[protocol["name"]].uses(key):
+        for key, (idle, reads) in ONCE_IGNORED.items():
+            if not reads(SHIPPED[protocol["name"]]):
                 section, _, name = key.partition(".")
                 settings[section][name] = idle
 

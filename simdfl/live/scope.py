@@ -8,8 +8,9 @@ from simdfl.errors import UserError
 from simdfl.notices import INERT_KEY, Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import HALF_PERCENT, IGNORED_LIVE, LIVE, fields_by_key, is_within, marked
+from simdfl.scenario.conflicts import HALF_PERCENT
 from simdfl.scenario.inert_keys import changed_keys, is_changed
+from simdfl.scenario.marks import IGNORED_LIVE, LIVE, fields_by_key, is_within, marked
 from simdfl.simulation import World
 from simdfl.simulation.assembly.roles import roles
 

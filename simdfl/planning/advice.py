@@ -9,7 +9,7 @@ from simdfl.planning.estimates import HOUR_S, Estimate
 from simdfl.planning.goal import Goal
 from simdfl.results.sheet import Sheet
 from simdfl.results.text.guarantee import GAPS
-from simdfl.scenario.applicability import needs_evidence
+from simdfl.scenario.conflicts import needs_evidence
 from simdfl.support.formatting import (
     fine_percent,
     format_duration,

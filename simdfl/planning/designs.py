@@ -13,14 +13,14 @@ from contracts_model.terms import most_byzantine
 from simdfl.errors import UserError
 from simdfl.planning.goal import Goal
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import needs_evidence, overlaps, protocol_traits
+from simdfl.scenario.applicability import overlaps
+from simdfl.scenario.conflicts import VALIDATORS, needs_evidence
 from simdfl.scenario.contract_terms import assumed_byzantine, count_checkers
 from simdfl.scenario.load import finish
 from simdfl.scenario.parsing.locate import Origin, Tree, path_of
 from simdfl.scenario.parsing.overrides import AFTER_ALL_LINES, apply, flatten
 from simdfl.scenario.rates import rounds_factor
 from simdfl.scenario.twin import PROTOCOL as TRUSTED
-from simdfl.scenario.verification import VALIDATORS
 from simdfl.support.formatting import count_of
 from simdfl.support.trees import value_at
 from simdfl.units import ETHER
@@ -125,7 +125,7 @@ class Job:
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
         self.scenario = finish(tree, "job", ()).scenario
-        if not protocol_traits(self.scenario).has_stakes:
+        if not self.scenario.traits.has_stakes:
             raise UserError("protocol.name: the planner designs a job of the protocol verified; leave this out")
         self.peers = self.scenario.peers.count
         self.byzantine = assumed_byzantine(self.scenario, self.peers)
@@ -195,7 +195,7 @@ class Job:
             return None
         training = compression, lossiness, protocol.overlap
         rounds = round(protocol.steps * more)
-        if not protocol_traits(scenario).has_stakes:
+        if not scenario.traits.has_stakes:
             return Design(0, 0, "whole", *training, Fraction(1), rounds, is_trusted=True)
         if not self._tolerates(scenario):
             return None

@@ -95,6 +95,8 @@ OF_STAKES = frozenset(
 class Traits:
     """What the simulator, and a reader of its results, must know of a protocol.
 
+    They name no scenario key: each key's field says by these traits which protocols read it.
+
     Parameters
     ----------
     pattern : {"all", "server", "neighbours"}
@@ -123,11 +125,24 @@ class Traits:
         Whether they exchange nothing in any other way.
     removes_peers : bool
         Whether it judges peers by rules of its own, and reports every ban and fine.
+    has_chain : bool
+        Whether it has a blockchain, on which peers have stakes and earn rewards.
+    has_beacon : bool
+        Whether its peers draw from the randomness beacon.
+    broadcasts : bool
+        Whether messages spread by gossip on the overlay.
+    has_timeouts : bool
+        Whether a wait for other peers ends after some time.
+    chooses_rule : bool
+        Whether a scenario chooses its aggregator.
+    chooses_partners : bool
+        Whether a scenario chooses with whom and in which order peers mix their models.
+    can_overlap : bool
+        Whether peers can compute an update while those of the step before travel.
+    can_restart_state : bool
+        Whether peers can restart their residuals and local moments at a fixed period.
     twin : str
         The protocol that does the same without verification, against which overhead is measured; empty for none.
-    keys : frozenset of str
-        The scenario keys that it uses, of those that not every protocol does (:data:`OPTIONAL_KEYS`). An entry
-        covers the keys below it that have no entry of their own.
     decisions : frozenset of str
         The methods of :class:`~simdfl.peers.behaviour.Behaviour` that it calls: an attack that overrides another
         one has no effect.
@@ -148,8 +163,15 @@ class Traits:
     has_store: bool = False
     only_store: bool = False
     removes_peers: bool = False
+    has_chain: bool = False
+    has_beacon: bool = False
+    broadcasts: bool = False
+    has_timeouts: bool = True
+    chooses_rule: bool = False
+    chooses_partners: bool = False
+    can_overlap: bool = False
+    can_restart_state: bool = False
     twin: str = ""
-    keys: frozenset[str] = frozenset()
     decisions: frozenset[str] = OF_ANY_PEER
     peer_steps_per_s: float = 1000.0
 
@@ -190,18 +212,14 @@ class Traits:
         """Whether messages travel along the arcs of a directed topology."""
         return self.pattern == "neighbours"
 
-    def uses(self, key: str) -> bool:
-        """Return whether a scenario key can have an effect.
-
-        >>> SHIPPED["btard"].uses("contracts.vote_s"), SHIPPED["btard"].uses("contracts.deposit_wei")
-        (True, False)
-        """
-        entries = [entry for entry in OPTIONAL_KEYS if f"{key}.".startswith(f"{entry}.")]
-        return not entries or max(entries, key=len) in self.keys
+    @property
+    def has_overlay(self) -> bool:
+        """Whether the topology carries its broadcasts or its models."""
+        return self.broadcasts or self.sends == "models"
 
     def with_exchange(self, exchange: str) -> Traits:
         """Return the traits under a value of ``protocol.exchange``."""
-        if exchange == "whole" or not self.uses("protocol.exchange"):
+        if exchange == "whole" or not self.has_stakes:
             return self
         return replace(self, decisions=self.decisions | OF_SUMS)
 
@@ -214,44 +232,27 @@ _STORED = ("pattern", "sends", "has_own_models", "is_checked", "twin", "has_stor
 
 # ---- the shipped protocols
 
-WAITING_KEYS = frozenset({"contracts.reveal_s", "contracts.short_deadlines"})
-UNCHECKED_KEYS = WAITING_KEYS | {"protocol.rule", "learning.worker_momentum"}
-_CHECKED_KEYS = WAITING_KEYS | {
-    *("protocol.validators", "protocol.clip_radius", "contracts.commit_s", "contracts.vote_s"),
-    *("topology", "network.gossip", "learning.compression.error_feedback", "learning.local_steps.moments"),
-}
-_BASELINE_KEYS = UNCHECKED_KEYS | {"learning.compression.error_feedback"}
-_TOLERANCE_KEYS = frozenset({"contracts.assumed_byzantine"})
-_STAKE_KEYS = frozenset({"contracts.deposit_wei", "contracts.reward_wei"})
-BEACON_KEYS = frozenset({"beacon.scheme", "beacon.group", "beacon.threshold_percent", "beacon.paired"})
-_SERVER_KEYS = _TOLERANCE_KEYS | {"protocol.participation", "protocol.download"}
-_GOSSIP = Traits(
-    sends="models",
-    has_own_models=True,
-    keys=UNCHECKED_KEYS | {"topology", "protocol.gossip", "learning.initial_spread"},
-    decisions=OF_SENDERS | OF_NEIGHBOURS,
-)
+_GOSSIP = Traits(sends="models", has_own_models=True, chooses_rule=True, decisions=OF_SENDERS | OF_NEIGHBOURS)
 
 
 def node_traits(
     pattern: Pattern, *, has_chain: bool = False, has_store: bool = False, is_synchronous: bool = True
 ) -> Traits:
     """Return the traits of a protocol that is written as a :class:`~simdfl.protocols.node.Node`."""
-    keys, decisions = _BASELINE_KEYS, OF_SENDERS
-    if pattern == "server":
-        keys |= _SERVER_KEYS
-    else:
-        keys |= {"topology", "network.gossip", "learning.initial_spread"}
+    is_decentralised = pattern != "server"
+    decisions = OF_SENDERS
+    if is_decentralised:
         decisions |= OF_NEIGHBOURS | {"relays"}
     if has_chain:
-        keys |= _STAKE_KEYS | {"chain", "protocol.validators"}
         decisions |= OF_PROPOSERS
     return Traits(
         pattern=pattern,
-        has_own_models=pattern != "server",
+        has_own_models=is_decentralised,
         is_synchronous=is_synchronous,
         has_store=has_store,
-        keys=keys,
+        has_chain=has_chain,
+        broadcasts=is_decentralised,
+        chooses_rule=True,
         decisions=decisions,
     )
 
@@ -265,21 +266,11 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             is_checked=True,
             has_stakes=True,
             twin="all_reduce",
-            keys=_CHECKED_KEYS
-            | _STAKE_KEYS
-            | _TOLERANCE_KEYS
-            | BEACON_KEYS
-            | {"protocol.exchange", "protocol.rollback_steps", "protocol.checks", "protocol.replay_steps"}
-            | {"protocol.spare_steps", "protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
-            | {"protocol.overlap", "protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
-            | {
-                "membership",
-                "learning.local_steps.stretches",
-                "learning.bind_code",
-                "beacon",
-                "chain",
-                "contracts",
-            },
+            has_chain=True,
+            has_beacon=True,
+            broadcasts=True,
+            can_overlap=True,
+            can_restart_state=True,
             decisions=OF_SENDERS | OF_CHECKS | OF_PROPOSERS | OF_STAKES,
             peer_steps_per_s=250.0,
         ),
@@ -290,7 +281,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             pattern="all",
             sends="parts",
             is_checked=True,
-            keys=_CHECKED_KEYS | {"protocol.max_deviation", "beacon.paired"},
+            broadcasts=True,
             decisions=OF_SENDERS | OF_CHECKS | OF_AGGREGATORS | OF_REPORTS,
             peer_steps_per_s=40.0,
         ),
@@ -300,7 +291,9 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
         Traits(
             pattern="all",
             sends="parts",
-            keys=_BASELINE_KEYS | _TOLERANCE_KEYS | {"protocol.replay_steps", "protocol.overlap"},
+            chooses_rule=True,
+            can_overlap=True,
+            can_restart_state=True,
             decisions=OF_SENDERS | OF_AGGREGATORS,
         ),
     ),
@@ -311,14 +304,15 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             sends="gradients",
             adds_central_noise=True,
             sends_aggregates=True,
-            keys=_BASELINE_KEYS | _SERVER_KEYS | {"protocol.overlap"},
+            chooses_rule=True,
+            can_overlap=True,
             decisions=OF_SENDERS,
         ),
     ),
-    "gossip_sgd": ("simdfl.simulation.setups.gossip:GossipSgd", _GOSSIP),
+    "gossip_sgd": ("simdfl.simulation.setups.gossip:GossipSgd", replace(_GOSSIP, chooses_partners=True)),
     "async_gossip": (
         "simdfl.simulation.setups.gossip:AsyncGossip",
-        replace(_GOSSIP, is_synchronous=False, keys=_GOSSIP.keys - {"protocol.gossip", "contracts.reveal_s"}),
+        replace(_GOSSIP, is_synchronous=False, has_timeouts=False),
     ),
     "scaffold": ("simdfl.protocols.scaffold:Scaffold", replace(node_traits("server"), sends="gradients")),
     "fedbuff": (
@@ -327,7 +321,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
     ),
     "gradient_tracking": (
         "simdfl.protocols.gradient_tracking:GradientTracking",
-        replace(_GOSSIP, keeps_sums=True, keys=_GOSSIP.keys - {"protocol.gossip"}),
+        replace(_GOSSIP, keeps_sums=True),
     ),
     "secure_aggregation": (
         "simdfl.protocols.secure_aggregation:SecureAggregation",
@@ -342,7 +336,8 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             only_store=True,
             removes_peers=True,
             twin="all_reduce",
-            keys=_BASELINE_KEYS | _STAKE_KEYS | {"chain", "protocol.validators", "learning.initial_spread"},
+            has_chain=True,
+            chooses_rule=True,
             decisions=OF_SENDERS | OF_PROPOSERS | {"attests"},
             peer_steps_per_s=200.0,
         ),
@@ -351,8 +346,8 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
 """Each shipped protocol by its name: its ``Setup`` or ``Node`` as ``module:Class``, and its traits."""
 SHIPPED: Mapping[str, Traits] = {name: traits for name, (_, traits) in REGISTERED.items()}
 
-OPTIONAL_KEYS = frozenset().union(*(traits.keys for traits in SHIPPED.values()))
-"""The scenario keys that a protocol must list in order to use them."""
+UNKNOWN = Traits(broadcasts=True)
+"""Of a name that is no protocol. It counts as reading every key, so that the name alone is blamed."""
 
 
 def with_traits_of[Class: type](name: str) -> Callable[[Class], Class]:

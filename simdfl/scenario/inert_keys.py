@@ -1,6 +1,6 @@
 """Which keys of a scenario have no effect under which conditions: a run that sets one says so in a notice.
 
-The conditions stand on the keys' fields (:mod:`simdfl.scenario.applicability`).
+The conditions stand on the keys' fields (:mod:`simdfl.scenario.marks`), or in :mod:`simdfl.scenario.conflicts`.
 ``tests/scenario/test_scenario_every_key.py`` changes every key in every protocol, and holds them against the
 results.
 """
@@ -8,34 +8,28 @@ results.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import Any
 
 from pydantic import BaseModel
 
 from simdfl.notices import INERT_KEY, Notice
 from simdfl.plugins.protocols import SHIPPED
-from simdfl.scenario.applicability import (
+from simdfl.scenario.applicability import uses
+from simdfl.scenario.conflicts import CONFLICTS, Conflict, Refused, conflicts_of
+from simdfl.scenario.fields import default_of
+from simdfl.scenario.marks import (
     DERIVED,
+    MUST_ACT,
+    Agrees,
     NoEffect,
     is_within,
     marked,
     marks_by_key,
-    protocol_traits,
+    marks_of_kind,
 )
-from simdfl.scenario.applicability import is_routed as is_routed
-from simdfl.scenario.fields import default_of
 from simdfl.scenario.schema import Scenario
+from simdfl.scenario.schema import is_routed as is_routed
 from simdfl.scenario.sections import Protocol
 from simdfl.support.formatting import listed
-
-ASKING = (
-    *("topology", "network.latency", "network.bandwidth", "network.jitter"),
-    *("learning.worker_momentum", "learning.initial_spread", "learning.compression.error_feedback"),
-    *("protocol.clip_radius", "protocol.download", "protocol.arithmetic", "protocol.overlap"),
-    "protocol.gossip.degree",
-)
-"""The keys that name a method or a condition, so that a run which ignores one answers another question. The other
-keys tune a part, such as the chain, and a run without that part is still the one that was asked for."""
 
 
 @dataclass(frozen=True)
@@ -76,17 +70,25 @@ def has_own_graph(scenario: Scenario) -> bool:
     )
 
 
+def _as_mark(conflict: Conflict) -> NoEffect:
+    """Return a conflict that leaves its mechanism off as a condition on the mechanism's key."""
+
+    def holds(scenario: Scenario) -> bool:
+        return conflict.mechanism.concerns(scenario.traits) and bool(conflict.condition.holds(scenario))
+
+    return NoEffect(f"in a job {conflict.condition.words}, as {conflict.reason}", holds, conflict.cure)
+
+
 DERIVED_KEYS = frozenset(marked(Scenario, DERIVED))
+_OF_CONFLICTS = [(one.mechanism.key, _as_mark(one)) for one in CONFLICTS if one.refused is Refused.IF_IDLE]
 CONDITIONS = tuple(
     (mark, frozenset(key for key in marks_by_key(Scenario) if is_within(key, [path])))
-    for path, marks in marks_by_key(Scenario).items()
-    for mark in marks
-    if isinstance(mark, NoEffect)
+    for path, mark in (*marks_of_kind(Scenario, NoEffect), *_OF_CONFLICTS)
 )
-"""The conditions of all fields, each with the keys that it covers."""
+"""The conditions of all fields and of the table of conflicts, each with the keys that it covers."""
 
 
-def changed_keys(section: BaseModel, other: Any = None, path: str = "") -> Iterator[str]:
+def changed_keys(section: BaseModel, other: BaseModel | None = None, path: str = "") -> Iterator[str]:
     """Yield the keys whose values differ from those of another scenario or section, or from their defaults.
 
     A list, and a section that only one of the two has, count as one key. Derived values do not count.
@@ -116,13 +118,13 @@ def is_changed(scenario: Scenario, key: str) -> bool:
 
 def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
     """Yield each key that is set and has no effect, with the words that say why."""
-    protocol, traits = scenario.protocol.name, protocol_traits(scenario)
+    protocol, traits = scenario.protocol.name, scenario.traits
     for key in changed_keys(scenario):
         if key.startswith("topology.") and (has_own_graph(scenario) or is_routed(scenario)):
             continue  # it names and counts the peers, and its links can have values: the overlay has the notices
         if key == "learning.local_steps.moments" and attrgetter(key)(scenario) == "reset":
             continue  # every protocol and optimiser obeys it; only rescaling depends on them
-        if not traits.uses(key):
+        if not uses(traits, key):
             yield key, f"in the protocol {protocol!r}"
         elif found := _condition(scenario, key):
             yield key, found.words
@@ -133,26 +135,30 @@ def _condition(scenario: Scenario, key: str) -> NoEffect | None:
     return next((mark for mark, keys in CONDITIONS if key in keys and mark.holds(scenario)), None)
 
 
-def idle_keys(scenario: Scenario) -> Iterator[Idle]:
-    """Yield those inert keys that belong to the scenario's question.
+def agrees(scenario: Scenario, key: str) -> bool:
+    """Return whether a key's value is true of the run even if the key has no effect, as ``jitter: 0`` can be."""
+    return any(is_within(key, [path]) and mark.holds(scenario) for path, mark in marks_of_kind(Scenario, Agrees))
 
-    A complete topology says what happens anyway, and nobody takes a server for an overlay.
-    """
-    is_graph_harmless = protocol_traits(scenario).is_star or scenario.topology.name == "complete"
+
+def idle_keys(scenario: Scenario) -> Iterator[Idle]:
+    """Yield those inert keys that belong to the scenario's question, and whose values the run contradicts."""
+    switched_off = [conflict.mechanism.key for conflict in conflicts_of(scenario, Refused.IF_IDLE)]
+    asking = [*marked(Scenario, MUST_ACT), *switched_off]
     for key, words in inert_keys(scenario):
-        if is_within(key, ASKING) and not (is_graph_harmless and is_within(key, ["topology"])):
+        if is_within(key, asking) and not agrees(scenario, key):
             yield Idle(key, f"{key} has no effect {words}", _way_out(scenario, key))
 
 
 def _way_out(scenario: Scenario, key: str) -> str:
     """Return the cure for a key that no run uses."""
-    traits = protocol_traits(scenario)
     if is_within(key, ["topology"]):
         return "leave it out, or set network.routing: overlay"
-    if traits.uses(key) and (found := _condition(scenario, key)) and found.cure:
-        return f"leave it out, or use {found.cure}"
-    user = None if traits.uses(key) else protocol_for(key) or Protocol().name
-    return f"leave it out, or set protocol.name: {user}" if user else "leave it out"
+    if not uses(scenario.traits, key):
+        return f"leave it out, or set protocol.name: {protocol_for(key) or Protocol().name}"
+    condition = _condition(scenario, key)
+    if condition is not None and condition.cure:
+        return f"leave it out, or use {condition.cure}"
+    return "leave it out"
 
 
 def inert_notices(scenario: Scenario, beside: Scenario | None = None) -> list[Notice]:
@@ -186,14 +192,14 @@ def protocol_for(key: str) -> str | None:
     >>> protocol_for("protocol.rule.name"), protocol_for("protocol.gossip.order"), protocol_for("chain.profile")
     ('parameter_server', 'gossip_sgd', None)
     """
-    if SHIPPED[Protocol().name].uses(key):  # other protocols inherit such keys from the scenario that they vary
+    if uses(SHIPPED[Protocol().name], key):  # other protocols inherit such keys from the scenario that they vary
         return None
-    return next((name for name in ("parameter_server", *SHIPPED) if SHIPPED[name].uses(key)), None)
+    return next((name for name in ("parameter_server", *SHIPPED) if uses(SHIPPED[name], key)), None)
 
 
 def _cure(scenario: Scenario, keys: Sequence[str]) -> str:
     for key in keys:
-        if not protocol_traits(scenario).uses(key) and (user := protocol_for(key)):
+        if not uses(scenario.traits, key) and (user := protocol_for(key)):
             return f"; {key} acts under protocol.name: {user}"
     return ""
 

@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING
 
+from simdfl.plugins.protocols import UNKNOWN, Traits, traits_if_valid
 from simdfl.scenario.fields import Section
 from simdfl.scenario.sections import Beacon, Chain, Contracts, Learning, Protocol
 
@@ -21,3 +22,8 @@ class JobSettings(Section):
         beacon: Beacon = Beacon()
         chain: Chain = Chain()
         contracts: Contracts = Contracts()
+
+    @property
+    def traits(self) -> Traits:
+        """The traits of the protocol, for which an own one is imported; ``UNKNOWN`` if there is no such one."""
+        return traits_if_valid(self.protocol.name) or UNKNOWN

@@ -7,9 +7,9 @@ from typing import Any
 from pydantic import ValidationError, create_model
 
 from simdfl.crypto.hashing import digest_of_pieces
-from simdfl.scenario.applicability import UNDECLARED, by_section, marked
 from simdfl.scenario.contract_terms import name_manifest
 from simdfl.scenario.job_settings import JobSettings
+from simdfl.scenario.marks import UNDECLARED, by_section, marked
 from simdfl.scenario.schema import Scenario
 
 FORMAT = "simdfl.manifest.v3"

@@ -10,19 +10,24 @@ from pydantic import Field, model_validator
 from pydantic.json_schema import GenerateJsonSchema
 
 from simdfl.limits import COMPLETE_PEERS, COUNTS
-from simdfl.plugins.protocols import known_traits, traits_if_valid
+from simdfl.plugins.protocols import known_traits
 from simdfl.plugins.references import references_in
-from simdfl.scenario.applicability import (
-    IGNORED_LIVE,
-    LIVE,
-    MUST_APPLY,
-    UNDECLARED,
-    protocol_traits,
-    uses_overlay,
-)
+from simdfl.scenario.conflicts import Refused, conflicts_of, explain
 from simdfl.scenario.editor_schema import narrowed, widened
 from simdfl.scenario.fields import Label, Path, Whole, check_all, first_repeated, mistake
 from simdfl.scenario.job_settings import JobSettings
+from simdfl.scenario.marks import (
+    FOR_CHAINS,
+    FOR_STAKES,
+    IGNORED_LIVE,
+    LIVE,
+    MUST_ACT,
+    MUST_APPLY,
+    NOT_IN_TWIN,
+    UNDECLARED,
+    Agrees,
+    UsedBy,
+)
 from simdfl.scenario.privacy_checks import check_privacy
 from simdfl.scenario.sections import (
     AdversaryGroup,
@@ -40,13 +45,15 @@ from simdfl.scenario.sections import (
     Protocol,
     Topology,
 )
-from simdfl.scenario.verification import check_checkers, check_grace, check_rollbacks, derive
+from simdfl.scenario.verification import derive
 
 # They do not change a run: the words about it, where it goes, and what runs beside it.
 NOT_DIGESTED = {"description", "baselines", "output"}
 FEWEST_VOTERS = 4
 RESERVED_BASELINE = "main"
 SCHEMA_FILE = pathlib.Path(__file__).parents[2] / "scenarios" / "scenario.schema.json"
+# A complete graph says what happens anyway, and nobody takes a server for an overlay.
+_MISLEADS_NOBODY = Agrees(lambda s: s.topology.name == "complete" or s.traits.is_star)
 
 
 class Scenario(JobSettings):
@@ -61,10 +68,10 @@ class Scenario(JobSettings):
     seed: Annotated[Whole, LIVE] = Field(default=1, description="Root of all randomness of the run.")
     protocol: Protocol = Field(default_factory=Protocol, description="What the peers run.")
     peers: Annotated[Peers, UNDECLARED] = Field(default_factory=Peers, description="Who takes part.")
-    adversaries: Annotated[tuple[AdversaryGroup, ...], LIVE, UNDECLARED] = Field(
+    adversaries: Annotated[tuple[AdversaryGroup, ...], LIVE, UNDECLARED, NOT_IN_TWIN] = Field(
         default=(), strict=False, description="Groups of Byzantine peers; less than half, if peers vote."
     )
-    membership: Annotated[tuple[MembershipGroup, ...], UNDECLARED, MUST_APPLY] = Field(
+    membership: Annotated[tuple[MembershipGroup, ...], UNDECLARED, MUST_APPLY, FOR_STAKES] = Field(
         default=(), strict=False, description="Honest peers that join late or leave (verified protocol)."
     )
     faults: Annotated[tuple[FaultGroup, ...], LIVE, UNDECLARED] = Field(
@@ -73,21 +80,23 @@ class Scenario(JobSettings):
     turns: Annotated[tuple[PeerTurn, ...], UNDECLARED] = Field(
         default=(), strict=False, description="Peers that turn Byzantine, fail or leave during the run."
     )
-    topology: Annotated[Topology, LIVE, UNDECLARED] = Field(
-        default_factory=Topology, description="The overlay that carries gossip."
-    )
+    topology: Annotated[
+        Topology, LIVE, UNDECLARED, UsedBy(lambda traits: traits.has_overlay), MUST_ACT, _MISLEADS_NOBODY
+    ] = Field(default_factory=Topology, description="The overlay that carries gossip.")
     network: Annotated[Network, UNDECLARED] = Field(
         default_factory=Network, description="The links between peers."
     )
     learning: Learning = Field(default_factory=Learning, description="Data, model and optimiser.")
-    beacon: Beacon = Field(default_factory=Beacon, description="Shared randomness.")
-    chain: Chain = Field(default_factory=Chain, description="The blockchain.")
-    contracts: Contracts = Field(default_factory=Contracts, description="Stakes and deadlines.")
-    baselines: Annotated[dict[Label, dict[str, Any]], IGNORED_LIVE, UNDECLARED] = Field(
+    beacon: Annotated[Beacon, FOR_STAKES] = Field(default_factory=Beacon, description="Shared randomness.")
+    chain: Annotated[Chain, FOR_CHAINS] = Field(default_factory=Chain, description="The blockchain.")
+    contracts: Annotated[Contracts, FOR_STAKES] = Field(
+        default_factory=Contracts, description="Stakes and deadlines."
+    )
+    baselines: Annotated[dict[Label, dict[str, Any]], IGNORED_LIVE, UNDECLARED, NOT_IN_TWIN] = Field(
         default_factory=dict,
         description="Runs to compare with, by name: what differs from this scenario, dotted or nested.",
     )
-    output: Annotated[Output, UNDECLARED] = Field(
+    output: Annotated[Output, UNDECLARED, NOT_IN_TWIN] = Field(
         default_factory=Output, description="What the run leaves behind."
     )
 
@@ -106,8 +115,7 @@ class Scenario(JobSettings):
     def sampled_count(self) -> int | None:
         """Return the number of clients that a server samples for each round; None without client sampling."""
         share = self.protocol.participation
-        traits = None if share == 1 else traits_if_valid(self.protocol.name)
-        if traits is None or not traits.uses("protocol.participation"):
+        if share == 1 or not self.traits.has_server:
             return None
         return max(1, round(share * self.peers.count))
 
@@ -118,7 +126,7 @@ class Scenario(JobSettings):
 
     @model_validator(mode="after")
     def _check(self) -> Scenario:
-        derive(self)
+        derive(self, self.peers.count)
         checks = (
             check_limits,
             check_voters,
@@ -130,9 +138,7 @@ class Scenario(JobSettings):
             check_membership,
             check_degree,
             check_disclosure,
-            check_checkers,
-            check_rollbacks,
-            check_grace,
+            check_conflicts,
             lambda scenario: check_privacy(scenario.learning.privacy, scenario.protocol),
         )
         check_all(self, checks)
@@ -141,6 +147,23 @@ class Scenario(JobSettings):
                 "this name is kept for the scenario itself; choose another", ("baselines", RESERVED_BASELINE)
             )
         return self
+
+
+def is_routed(scenario: Scenario) -> bool:
+    """Return whether the topology carries the peers' direct messages."""
+    return scenario.network.routing == "overlay" and not scenario.traits.is_star
+
+
+def uses_overlay(scenario: Scenario) -> bool:
+    """Return whether the topology carries any of the protocol's messages."""
+    return scenario.traits.has_overlay or is_routed(scenario)
+
+
+def check_conflicts(scenario: Scenario) -> None:
+    """Refuse a stated mechanism that a job with stakes would have to leave off."""
+    if known_traits(scenario.protocol.name).has_stakes:
+        for conflict in conflicts_of(scenario, Refused.ON_LOADING):
+            raise mistake(explain(conflict, scenario), tuple(conflict.mechanism.key.split(".")))
 
 
 def check_limits(scenario: Scenario) -> None:
@@ -276,7 +299,7 @@ def check_assumption(scenario: Scenario) -> None:
     """Refuse a job that is to tolerate more Byzantine peers than leave an honest majority of contributors."""
     n, m, b = scenario.peers.count, scenario.validators, scenario.contracts.assumed_byzantine
     most = max(0, (n - m - 1) // 2)
-    if b is not None and b > most and protocol_traits(scenario).has_stakes:
+    if b is not None and b > most and scenario.traits.has_stakes:
         raise mistake(
             f"{b} Byzantine peers could be half of the contributors (n={n}, validators={m}); use at most {most}",
             ("contracts", "assumed_byzantine"),

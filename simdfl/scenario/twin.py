@@ -1,27 +1,27 @@
 """The twin of a scenario: the same training on the same network and seed, by plain all-reduce.
 
 Overhead is a ratio to it. It has no attackers, as it would not survive them, but it keeps the faults of honest
-peers, which belong to the conditions, and a job's overlap and restarts, which belong to the method.
+peers, which belong to the conditions, and a job's overlap and restarts, which belong to the method. A key's field
+says where the twin has another value than the scenario (:mod:`simdfl.scenario.marks`).
 """
 
 from collections.abc import Mapping, Sequence
 
 from pydantic import BaseModel
 
-from simdfl.plugins.protocols import SHIPPED, Traits, traits_if_valid
-from simdfl.scenario.applicability import overlaps, protocol_traits, replay_steps
+from simdfl.plugins.protocols import SHIPPED, Traits
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.inert_keys import inert_keys
+from simdfl.scenario.marks import IN_TWIN_IF_ACTING, NOT_IN_TWIN, InTwin, is_within, marked, marks_of_kind
 from simdfl.scenario.schema import Scenario, scenario_digest
-from simdfl.scenario.sections import Output, PeerTurn, RuleConfig
+from simdfl.scenario.sections import PeerTurn, RuleConfig
 from simdfl.scenario.verification import derived_values
 
 TWIN = "unverified twin"
 """The name under which it runs; no baseline's name has a space."""
 PROTOCOL = "all_reduce"
 """Of a twin, unless the scenario's protocol declares another."""
-OF_DEFENCES = ("learning.privacy.leakage", "protocol.verification", "contracts.assumed_byzantine")
-"""Keys that a twin's protocol may read, but that concern attacks and not the training."""
 MOST_PEERS = 128
 LARGE_MODELS = ("resnet18", "pretrained")
 """With more peers, or with one of these models, a twin takes minutes or hours, and is run only on request."""
@@ -34,24 +34,21 @@ def unverified_twin(scenario: Scenario) -> Scenario:
     >>> twin.protocol.name, twin.chain.block_time_s, twin.network.loss
     ('all_reduce', None, 0.1)
     """
-    trained = _without_unused(scenario, "learning.")  # what the scenario ignores, its twin must not use
-    for key in (*OF_DEFENCES, *dict(derived_values(scenario))):
-        trained = _reset(trained, key.split("."))
-    if trained.learning.privacy.has_central_noise:  # it goes with the server
-        trained = _reset(trained, ("learning", "privacy", "dp"))
+    twin = _without_unused(scenario, "learning.")  # what the scenario ignores, its twin must not use
+    inert = dict(inert_keys(scenario))
+    ignored = [key for key in inert if is_within(key, marked(Scenario, IN_TWIN_IF_ACTING))]
+    for key in (*marked(Scenario, NOT_IN_TWIN), *ignored, *dict(derived_values(scenario))):
+        twin = _reset(twin, key.split("."))
+    for key, mark in marks_of_kind(Scenario, InTwin):
+        if _has_key(twin, key):
+            twin = twin.with_value(key, mark.value(scenario))
+    if twin.learning.privacy.has_central_noise:  # it goes with the server
+        twin = _reset(twin, ("learning", "privacy", "dp"))
     if _twin_protocol(scenario) in SHIPPED:  # an own twin may share its protocol's parameters
-        trained = _reset(trained, ("protocol", "params"))
-    protocol = {"name": _twin_protocol(scenario), "rule": RuleConfig(), "replay_steps": _restarts(scenario)}
-    protocol["overlap"] = overlaps(scenario)
-    changes = {
-        "protocol": trained.protocol.model_copy(update=protocol),
-        "network": trained.network.model_copy(update={"server": None}),
-        "adversaries": (),
-        "turns": _faults_among(trained.turns),
-        "baselines": {},
-        "output": Output(),
-    }
-    return _without_unused(trained.model_copy(update=changes))
+        twin = _reset(twin, ("protocol", "params"))
+    twin = twin.with_value("protocol.name", _twin_protocol(scenario))
+    twin = twin.with_value("turns", _faults_among(twin.turns))
+    return _without_unused(twin)
 
 
 def is_own_twin(scenario: Scenario) -> bool:
@@ -80,7 +77,7 @@ def wants_twin(scenario: Scenario, choice: bool | None) -> bool:
     """Return whether the twin is to be run: as chosen, else if the protocol verifies and the job is not large."""
     if is_own_twin(scenario):
         return False
-    return verifies(_traits(scenario)) and not is_large(scenario) if choice is None else choice
+    return verifies(scenario.traits) and not is_large(scenario) if choice is None else choice
 
 
 def verifies(traits: Traits) -> bool:
@@ -88,18 +85,16 @@ def verifies(traits: Traits) -> bool:
     return traits.is_checked or bool(traits.twin)
 
 
-def _traits(scenario: Scenario) -> Traits:
-    return traits_if_valid(scenario.protocol.name) or Traits()
-
-
 def _twin_protocol(scenario: Scenario) -> str:
-    return _traits(scenario).twin or PROTOCOL
+    return scenario.traits.twin or PROTOCOL
 
 
-def _restarts(scenario: Scenario) -> int:
-    """Return the period after which a scenario's peers restart their state, and so its twin's; 0 for never."""
-    period = replay_steps(scenario) if _traits(scenario).uses("protocol.replay_steps") else 0
-    return period if period < scenario.protocol.steps else 0
+def _has_key(scenario: Scenario, key: str) -> bool:
+    """Return whether the sections around a key are there; optional ones may not be."""
+    section: object = scenario
+    for name in key.split(".")[:-1]:
+        section = getattr(section, name, None)
+    return section is not None
 
 
 def _faults_among(turns: Sequence[PeerTurn]) -> tuple[PeerTurn, ...]:
@@ -108,9 +103,11 @@ def _faults_among(turns: Sequence[PeerTurn]) -> tuple[PeerTurn, ...]:
 
 def _without_unused(scenario: Scenario, below: str = "") -> Scenario:
     """Return a scenario with defaults for the keys that its protocol ignores, as far as they begin so."""
-    uses, done = protocol_traits(scenario).uses, set[str]()
+    traits, done = scenario.traits, set[str]()
     # An optional section counts as a key of its own only when all inside it is as usual.
-    while keys := {key for key, _ in inert_keys(scenario) if not uses(key) and key.startswith(below)} - done:
+    while (
+        keys := {key for key, _ in inert_keys(scenario) if not uses(traits, key) and key.startswith(below)} - done
+    ):
         for key in sorted(keys):
             scenario = _reset(scenario, key.split("."))
         done |= keys

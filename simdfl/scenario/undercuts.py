@@ -12,16 +12,17 @@ from typing import Any
 
 from simdfl.notices import Notice, print_note
 from simdfl.plugins.registry import is_own
-from simdfl.scenario.applicability import is_routed, is_within, protocol_traits
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.fields import Path
-from simdfl.scenario.inert_keys import ASKING, has_own_graph, inert_keys, protocol_for
+from simdfl.scenario.inert_keys import has_own_graph, inert_keys, protocol_for
 from simdfl.scenario.keys import is_number
 from simdfl.scenario.load import Loaded
+from simdfl.scenario.marks import MUST_ACT, SILENCING, is_within, marked
 from simdfl.scenario.parsing.locate import Tree, path_of
 from simdfl.scenario.parsing.overrides import SCHEDULE_LENGTHS
 from simdfl.scenario.parsing.yaml_text import inline
 from simdfl.scenario.rates import LOCAL, OUTER, unusable_rates
-from simdfl.scenario.schema import Scenario
+from simdfl.scenario.schema import Scenario, is_routed
 from simdfl.support.formatting import listed
 from simdfl.support.trees import value_at
 
@@ -32,12 +33,6 @@ KEPT_BESIDE = {
     "protocol.steps": SCHEDULE_LENGTHS,
 }
 """Keys from which other values follow by default. Stated ones are choices of their own, and stay."""
-SILENCING = (
-    *("protocol.name", "protocol.participation", "protocol.arithmetic.name", "protocol.gossip.partners"),
-    *("network.latency_ms", "network.uplink_mbps", "network.downlink_mbps", "network.jitter_ms"),
-    *("network.routing", "network.server"),
-)
-"""Keys whose change can take the effect from others."""
 WRITTEN_OUT = {"adversaries", "membership", "faults", "topology", "beacon", "chain", "contracts", "output"}
 """Only a program states all of these."""
 FEWEST_WEI = 1000
@@ -112,9 +107,11 @@ def inherited_keys(tree: Tree) -> set[str]:
     protocol. A file that simdfl has written out, as in a run's folder, asks for nothing but to be repeated.
     """
     touched = _touched(tree)
-    keys = list(ASKING) if any(path_of(key) in touched for key in SILENCING) else []
+    asking = marked(Scenario, MUST_ACT)
+    is_silenced = any(path_of(key) in touched for key in marked(Scenario, SILENCING))
+    keys = asking if is_silenced else []
     if tree.value.keys() >= WRITTEN_OUT:
-        keys = [*ASKING, *WRITTEN_OUT, "turns", "network.schedule", "protocol.checks", "protocol.rollback_steps"]
+        keys = [*asking, *WRITTEN_OUT, "turns", "network.schedule", "protocol.checks", "protocol.rollback_steps"]
     return {key for key in keys if path_of(key) not in touched}
 
 
@@ -158,7 +155,7 @@ def _overridden(edited: Edited) -> Iterator[Undercut]:
 
 
 def _is_used(edited: Edited, key: str) -> bool:
-    return is_own(edited.scenario.protocol.name) or protocol_traits(edited.scenario).uses(key)
+    return is_own(edited.scenario.protocol.name) or uses(edited.scenario.traits, key)
 
 
 def _too_many_attackers(edited: Edited) -> Iterator[Undercut]:
@@ -167,8 +164,8 @@ def _too_many_attackers(edited: Edited) -> Iterator[Undercut]:
     if not attackers or not edited.changes("adversaries", "peers.count"):
         return
     bounds = {name: edited.written(name) for name in _rule_bounds(scenario) if _is_used(edited, name)}
-    if protocol_traits(scenario).has_stakes:
-        from simdfl.scenario.contract_terms import assumed_byzantine  # as above
+    if scenario.traits.has_stakes:
+        from simdfl.scenario.contract_terms import assumed_byzantine  # it imports the contracts
 
         bounds[key] = assumed_byzantine(scenario, scenario.peers.count)
     elif _is_used(edited, key) and key not in dict(inert_keys(scenario)) and not any(bounds.values()):
@@ -186,7 +183,7 @@ def _too_many_attackers(edited: Edited) -> Iterator[Undercut]:
 def _rule_bounds(scenario: Scenario) -> Iterator[str]:
     """Yield the keys at which the aggregator and its pre-aggregators may state how many attackers they expect."""
     rule, key = scenario.protocol.rule, "protocol.rule"
-    if scenario.sampled_count or protocol_traits(scenario).sends == "models":
+    if scenario.sampled_count or scenario.traits.sends == "models":
         return  # the number is that of a sample or a neighbourhood
     yield f"{key}.params.f"
     while rule.then is not None:
@@ -245,10 +242,10 @@ def _unrouted_graph(edited: Edited) -> Iterator[Undercut]:
         return
     if edited.changes("peers.count") and not edited.changes("topology.name"):
         return  # the graph is only fitted to the new number of peers
-    traits = protocol_traits(scenario)
+    traits = scenario.traits
     if (
         traits.pattern == "all"
-        and traits.uses("topology")
+        and traits.has_overlay
         and scenario.topology.name != "complete"
         and not has_own_graph(scenario)
     ):
@@ -280,7 +277,8 @@ def _without_effect(edited: Edited) -> Iterator[Undercut]:
     """Yield the changed keys that the protocol or other settings leave without effect."""
     scenario = edited.scenario
     for key, words in inert_keys(scenario):
-        if edited.changes(key) and not is_within(key, ASKING):  # those are refused, unless a baseline uses them
+        # Keys that must act are refused, unless a baseline uses them.
+        if edited.changes(key) and not is_within(key, marked(Scenario, MUST_ACT)):
             user = protocol_for(key)
             cure = f"; it acts under protocol.name: {user}" if user and not _is_used(edited, key) else ""
             yield Undercut(key, f"{key} has no effect {words}{cure}.")

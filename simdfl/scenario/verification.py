@@ -1,131 +1,106 @@
 """The settings of verification that follow from a job, where its scenario does not state them.
 
 The fields of these keys keep the defaults of the other protocols, which are also those of
-``protocol.verification: sampled``. A job with stakes gets the strongest set that its data, arithmetic, chain and
-stated keys allow. A derived value never counts as stated, so ``model_fields_set`` tells the two apart.
+``protocol.verification: sampled``. A job with stakes gets the strongest set that the table of conflicts allows
+beside its stated keys. A derived value never counts as stated, so ``model_fields_set`` tells the two apart.
 """
 
 from collections.abc import Iterator
+from operator import attrgetter
 from typing import Any
 
-from pydantic import BaseModel
-
 from simdfl.plugins.protocols import known_traits
-from simdfl.scenario.applicability import DERIVED, can_convict, marked, needs_evidence, obstacle_to_pausing
-from simdfl.scenario.fields import default_of, mistake
+from simdfl.scenario.conflicts import (
+    CHECKERS,
+    GRACE,
+    PAUSE,
+    REPLAY_STEPS,
+    REPLAYS,
+    ROLLBACKS,
+    VALIDATORS,
+    Mechanism,
+    obstacle,
+)
+from simdfl.scenario.fields import Section, default_of
+from simdfl.scenario.job_settings import JobSettings
+from simdfl.scenario.marks import DERIVED, marked
 
-REPLAY_STEPS = 8
-"""The period of replays: the steps within which a gradient can be challenged."""
 GRACE_PERCENT = 25
-VALIDATORS = 2
 
 
-def derive(scenario: Any) -> None:
+def derive(job: JobSettings, n_peers: int) -> None:
     """Give a scenario that is being validated the values of its unstated keys of verification."""
-    for key in _derived_keys(scenario):  # a section may come from another scenario
+    for key in marked(type(job), DERIVED):  # a section may come from another scenario
         name, _, field = key.partition(".")
-        section: type[BaseModel] = type(getattr(scenario, name))
-        _offer(scenario, name, **{field: default_of(section, field)})
-    if not _has_stakes(scenario):
+        section: type[Section] = type(getattr(job, name))
+        _offer(job, key, default_of(section, field))
+    if not known_traits(job.protocol.name).has_stakes:
         return
-    _offer(scenario, "protocol", validators=min(VALIDATORS, (scenario.peers.count - 1) // 2))
-    if scenario.protocol.verification == "sampled":
+    _offer(job, "protocol.validators", min(VALIDATORS, (n_peers - 1) // 2))
+    if job.protocol.verification == "sampled":
         return
-    _offer(scenario, "protocol", spare_steps=scenario.protocol.steps)
-    _derive_checks(scenario)
-    if can_convict(scenario):
-        _offer(scenario, "protocol", rollback_steps="auto")
-    if obstacle_to_pausing(scenario) is None:
-        _offer(scenario, "contracts", absence="pause")
-    if scenario.contracts.absence == "pause":
-        _offer(scenario, "contracts", grace_percent=GRACE_PERCENT)
+    _offer(job, "protocol.spare_steps", job.protocol.steps)
+    _derive_checkers(job)
+    _offer_if_possible(job, ROLLBACKS, "auto")
+    _offer_if_possible(job, PAUSE, "pause")
+    _offer_if_possible(job, GRACE, GRACE_PERCENT)
 
 
-def _derive_checks(scenario: Any) -> None:
-    """Choose checkers for every gradient if they can recompute it, with replays of its state; else validators."""
-    protocol, learning = scenario.protocol, scenario.learning
-    stated = protocol.model_fields_set
-    if learning.privacy.data == "private" or protocol.arithmetic.name == "tolerant":
+def _derive_checkers(job: JobSettings) -> None:
+    """Choose checkers for every gradient in place of validators, if they can recompute it."""
+    if _is_stated(job, CHECKERS.key) and not job.protocol.checks:
         return
-    if "checks" in stated and not protocol.checks:
-        return
-    needs_validators = protocol.canary_permille > 0 or ("validators" in stated and protocol.validators > 0)
-    has_residual = learning.compression.feedback > 0
-    has_all_checkers = "checks" not in stated or protocol.checks == "all"
-    must_replay = has_residual and "checks" in stated  # if something prevents that, the job is refused
-    can_replay = has_all_checkers and not needs_validators
-    if must_replay or (can_replay and (has_residual or _has_moments(learning.local_steps))):
-        _offer(scenario, "protocol", replay_steps=REPLAY_STEPS)
-    if not needs_evidence(scenario):
-        _offer(scenario, "protocol", checks="all")
-        if not needs_validators:
-            _offer(scenario, "protocol", validators=0)
+    if _takes_replays(job):
+        _offer(job, REPLAYS.key, REPLAY_STEPS)
+    if obstacle(CHECKERS, job) is None:
+        _offer_checkers(job)
 
 
-def _has_moments(rounds: Any) -> bool:
-    """Return whether a local optimiser has moments that nothing tells it to restart in each round."""
-    if rounds is None or rounds.moments != "auto":
+def _offer_checkers(job: JobSettings) -> None:
+    _offer(job, CHECKERS.key, "all")
+    if not job.protocol.canary_permille:  # canaries are there to test validators
+        _offer(job, "protocol.validators", 0)
+
+
+def _takes_replays(job: JobSettings) -> bool:
+    """Return whether checkers are to replay the peers' state."""
+    trial = job.model_copy()
+    _offer_checkers(trial)
+    _offer(trial, REPLAYS.key, REPLAY_STEPS)
+    if obstacle(CHECKERS, trial):
         return False
-    return bool(rounds.optimiser.name != "sgd" or rounds.optimiser.params.get("momentum"))
+    if _is_stated(job, CHECKERS.key) and obstacle(CHECKERS, job):
+        return True  # only replays let these checkers work; if something prevents them, the refusal names it
+    rounds = job.learning.local_steps
+    restarts_each_round = rounds is not None and rounds.moments != "auto"
+    if restarts_each_round and not job.learning.compression.feedback:
+        return False
+    # Whether a stated number of checkers suffices is known only once the job is deployed.
+    return trial.protocol.checks == "all" and obstacle(REPLAYS, trial) is None
 
 
-def _offer(scenario: Any, name: str, **values: Any) -> None:
-    """Set those keys of a section that are not stated. The section is copied, as scenarios may share it."""
-    section = getattr(scenario, name).model_copy()
-    vars(section).update({key: value for key, value in values.items() if key not in section.model_fields_set})
-    vars(scenario)[name] = section
+def _offer_if_possible(job: JobSettings, mechanism: Mechanism, value: Any) -> None:
+    if obstacle(mechanism, job) is None:
+        _offer(job, mechanism.key, value)
 
 
-def check_checkers(scenario: Any) -> None:
-    """Refuse stated checkers that cannot recompute a gradient."""
-    if not (_has_stakes(scenario) and scenario.protocol.checks and needs_evidence(scenario)):
+def _offer(job: JobSettings, key: str, value: Any) -> None:
+    """Set a key unless it is stated. Its section is copied, as scenarios may share it."""
+    if _is_stated(job, key):
         return
-    if scenario.learning.privacy.data == "private":
-        why, instead = "lack the private samples", "learning.privacy.data: public"
-    elif scenario.protocol.arithmetic.name == "tolerant":
-        why, instead = "need the same bits on all devices", "protocol.arithmetic.name: portable"
-    else:
-        why, instead = "must replay the residual of error feedback", f"protocol.replay_steps: {REPLAY_STEPS}"
-    raise mistake(
-        f"checkers {why}; use {instead}, or leave protocol.checks out, and validators check a sample",
-        ("protocol", "checks"),
-    )
+    name, _, field = key.partition(".")
+    section = getattr(job, name).model_copy()
+    vars(section)[field] = value
+    vars(job)[name] = section
 
 
-def check_rollbacks(scenario: Any) -> None:
-    """Refuse stated rollbacks in a job that convicts nobody."""
-    protocol = scenario.protocol
-    if _has_stakes(scenario) and protocol.rollback_steps and not (protocol.validators or protocol.checks):
-        raise mistake(
-            "nobody is convicted without protocol.validators and protocol.checks; state one of them, or leave "
-            "this out",
-            ("protocol", "rollback_steps"),
-        )
+def _is_stated(job: JobSettings, key: str) -> bool:
+    name, _, field = key.partition(".")
+    return field in getattr(job, name).model_fields_set
 
 
-def check_grace(scenario: Any) -> None:
-    """Refuse a stated grace in a job that does not pause."""
-    contracts = scenario.contracts
-    if _has_stakes(scenario) and contracts.grace_percent and contracts.absence != "pause":
-        why, instead = obstacle_to_pausing(scenario) or ("this one penalises absence", "contracts.absence: pause")
-        raise mistake(
-            f"a grace needs a job that pauses, and {why}; use {instead}, or leave the grace out",
-            ("contracts", "grace_percent"),
-        )
-
-
-def _derived_keys(scenario: BaseModel) -> list[str]:
-    return marked(type(scenario), DERIVED)
-
-
-def _has_stakes(scenario: Any) -> bool:
-    return known_traits(scenario.protocol.name).has_stakes
-
-
-def derived_values(scenario: Any) -> Iterator[tuple[str, Any]]:
+def derived_values(job: JobSettings) -> Iterator[tuple[str, Any]]:
     """Yield the keys of verification that a scenario does not state, with their values."""
-    for key in _derived_keys(scenario):
-        name, _, field = key.partition(".")
-        section = getattr(scenario, name)
-        if field not in section.model_fields_set:
-            yield key, getattr(section, field)
+    for key in marked(type(job), DERIVED):
+        if not _is_stated(job, key):
+            yield key, attrgetter(key)(job)

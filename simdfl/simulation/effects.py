@@ -4,7 +4,7 @@ An attack affects the protocols that call the hooks which it overrides. Each pro
 traits, and a test compares these with the calls of a run.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from operator import attrgetter
@@ -15,8 +15,9 @@ from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.plugins.protocols import SHIPPED, Traits, traits_if_valid, traits_of
 from simdfl.plugins.registry import find
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import MUST_APPLY, marked, replay_steps
-from simdfl.scenario.inert_keys import is_changed
+from simdfl.scenario.applicability import uses
+from simdfl.scenario.inert_keys import agrees, is_changed
+from simdfl.scenario.marks import MUST_APPLY, marked
 
 ABOUT_STAKES = ("false_remainder", "early_decryption", "reentry", "block_spam")
 """Attacks that need simdfl's contracts, although their decisions alone do not tell."""
@@ -31,11 +32,6 @@ COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "send
 """Hooks that conceal or measure an attack; they count as the attack only if it overrides no other."""
 
 IGNORED = frozenset(dir(object)) | {"gradient", "batch_poison", "is_attacking", "coalition", "MARGIN", "parts"}
-NEEDS: tuple[tuple[str, str, Callable[[Scenario], int]], ...] = (
-    ("protocol.replay_steps", "error feedback or a local optimiser that keeps moments", replay_steps),
-    ("protocol.canary_permille", "validators, whom canaries test", lambda scenario: scenario.protocol.validators),
-)
-"""Keys of verification that are refused unless a run has what they work on: in words, and as a test."""
 WIDENING = {"protocol.exchange": "partitioned", "network.routing": "overlay"}
 """Values under which a protocol asks its peers for further decisions, so that further attacks act."""
 
@@ -80,6 +76,8 @@ def idle_behaviours(scenario: Scenario, traits: Traits, *sections: str) -> dict[
         traits = replace(traits, decisions=traits.decisions | {"relays"})
     for section in sections:
         for index, entry in enumerate(getattr(scenario, section)):
+            if section != "turns" and not entry.size(scenario.peers.count):
+                continue  # it says that nobody behaves so, which is true in every protocol
             name = entry.becomes if section == "turns" else entry.name
             with suppress(UserError):  # building the run reports an unknown name
                 if not affects(name, traits):
@@ -109,7 +107,9 @@ def without_effect(scenario: Scenario, others: Iterable[str] = ()) -> Iterator[t
     """
     protocol = scenario.protocol.name
     known = {name: traits for name in (*SHIPPED, *others, protocol) if (traits := traits_if_valid(name))}
-    keys = [key for key in marked(Scenario, MUST_APPLY) if is_changed(scenario, key)]
+    keys = [
+        key for key in marked(Scenario, MUST_APPLY) if is_changed(scenario, key) and not agrees(scenario, key)
+    ]
 
     def ignored(traits: Traits) -> list[str]:
         attacks = idle_behaviours(scenario, traits, "adversaries")
@@ -125,7 +125,7 @@ def without_effect(scenario: Scenario, others: Iterable[str] = ()) -> Iterator[t
 
 def _takes(key: str, traits: Traits) -> bool:
     """Return whether a key is accepted; any protocol that gossips models takes all of ``protocol.gossip``."""
-    return traits.uses(key) or (key == "protocol.gossip" and traits.sends == "models")
+    return uses(traits, key) or (key == "protocol.gossip" and traits.sends == "models")
 
 
 def check_effects(scenarios: Iterable[Scenario]) -> None:
@@ -151,7 +151,3 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
                         cures.append(f"{key}: {value}")
                 instead = f", or use {' or '.join(cures)}" if cures else ""
                 raise UserError(f"{sentence}; leave it out{instead}")
-    for key, needed, has_needed in NEEDS:
-        stating = [scenario for scenario in scenarios if is_changed(scenario, key)]
-        if stating and not any(map(has_needed, stating)):
-            raise UserError(f"{key} has no effect without {needed}; leave it out")

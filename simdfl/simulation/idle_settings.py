@@ -12,8 +12,8 @@ from simdfl.notices import collecting
 from simdfl.plugins.protocols import traits_if_valid
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import is_within, protocol_traits
 from simdfl.scenario.inert_keys import Idle, has_own_graph, idle_keys, is_changed
+from simdfl.scenario.marks import is_within
 from simdfl.simulation.assembly.graph_use import idle_in_graph, idle_weights
 from simdfl.simulation.assembly.overlay import draw_graph
 from simdfl.simulation.effects import check_effects, idle_behaviours
@@ -71,7 +71,7 @@ def _states(scenario: Scenario, key: str) -> bool:
 
 def idle_events(scenario: Scenario) -> Iterator[Idle]:
     """Yield the attacks, faults, turns, joins and splits that cannot take place."""
-    protocol, traits = scenario.protocol.name, protocol_traits(scenario)
+    protocol, traits = scenario.protocol.name, scenario.traits
     if traits_if_valid(protocol):
         for key, name in idle_behaviours(scenario, traits, "adversaries", "faults", "turns").items():
             yield Idle(key, f"{key} ({name}) has no effect in the protocol {protocol!r}", "leave it out")
@@ -87,7 +87,7 @@ def _after_the_end(scenario: Scenario) -> Iterator[Idle]:
     """Yield what is to begin in a step that the run cannot have."""
     steps, planned = scenario.protocol.steps, dict(_planned_steps(scenario))
     loses_steps = any(step < steps for step in planned.values()) or scenario.turns
-    if loses_steps and protocol_traits(scenario).uses("protocol.spare_steps"):
+    if loses_steps and scenario.traits.has_stakes:
         steps += scenario.protocol.spare_steps
     for key, step in planned.items():
         if step >= steps:
@@ -112,7 +112,7 @@ def idle_numbers(scenario: Scenario) -> Iterator[Idle]:
         replaced = "network.latency: its latencies have no effect beside network.latency_ms"
         yield Idle("network.latency", replaced, "leave one of them out")
     protocol, others = scenario.protocol, scenario.peers.count - 1
-    if not protocol_traits(scenario).has_stakes or not protocol.checks:
+    if not scenario.traits.has_stakes or not protocol.checks:
         return
     if protocol.checks != "all" and protocol.checks > others:
         sentence = (

@@ -16,13 +16,7 @@ from simdfl.plugins.protocols import SHIPPED
 from simdfl.plugins.registry import find
 from simdfl.protocols import PROTOCOLS
 from simdfl.scenario import Scenario, load, scenario_digest
-from simdfl.scenario.applicability import obstacle_to_pausing
-from simdfl.scenario.contract_terms import (
-    check_exchange,
-    is_partitioned,
-    obstacle_to_partitions,
-    pause_s,
-)
+from simdfl.scenario.conflicts import PARTITIONS, PAUSE, Conflict, check_deployable, obstacle
 from simdfl.simulation import RunResult, build
 from simdfl.simulation.effects import concerns
 from simdfl.studies.cells import pace_of, setting_of
@@ -160,17 +154,17 @@ def run_matrix(
         See :func:`~simdfl.execution.jobs.run_jobs`.
     """
     base = load(path).scenario
-    pause_s(base)  # it refuses a base that cannot pause
-    check_exchange(base)
+    for mechanism in (PAUSE, PARTITIONS):
+        check_deployable(base, only=mechanism)
 
     def run(cells: Iterable[Cell], console: Console | None = None) -> dict[Cell, Row]:
         jobs = {}
         for cell in cells:
             scenario = load(path, (f"seed={seed}", "adversaries=[]", *cell.overrides)).scenario
-            if not (obstacle := _obstacle(scenario)):
+            if not (conflict := _obstacle(scenario)):
                 jobs[f"{scenario_digest(scenario)}-{cell.attack}-{cell.protocol}"] = (cell, scenario)
             elif console is not None and cell.attack != "none":
-                console.print(f"{cell.attack} is left out: {obstacle[0]}.", markup=False)
+                console.print(f"{cell.attack} is left out: {conflict.reason}.", markup=False)
         with ResultCache(folder / "finished.sqlite") as kept:
             rows = run_jobs(run_cell, jobs, title="cells", kept=kept, workers=workers, console=console)
         return {cell: _with_setting(cell, rows[key]) for key, (cell, _) in jobs.items()}
@@ -186,9 +180,9 @@ def run_matrix(
     return compare(sorted(rows.values(), key=lambda row: row["attack"] != "none"))
 
 
-def _obstacle(scenario: Scenario) -> tuple[str, str] | None:
-    to_pausing = obstacle_to_pausing(scenario) if scenario.contracts.absence == "pause" else None
-    return to_pausing or (obstacle_to_partitions(scenario) if is_partitioned(scenario) else None)
+def _obstacle(scenario: Scenario) -> Conflict | None:
+    asked = [mechanism for mechanism in (PAUSE, PARTITIONS) if mechanism.is_asked(scenario)]
+    return next(filter(None, (obstacle(mechanism, scenario) for mechanism in asked)), None)
 
 
 def compare(rows: list[Row]) -> list[Row]:

@@ -18,7 +18,7 @@ from simdfl.data import splitting
 from simdfl.learning.default_parameters import REGISTRIES, default_parameters
 from simdfl.results.export.trained import has_chain, open_trained
 from simdfl.scenario import Scenario, contract_terms, loads
-from simdfl.scenario.applicability import _walk
+from simdfl.scenario.marks import _walk
 
 RELEASES = Path(__file__).parents[1] / "releases"
 KEYS = {

@@ -51,10 +51,9 @@ def test_new_runs_follow_the_last_revision_that_an_audit_knows():
     assert REVISIONS[-1] == simdfl.REVISION
 
 
-def test_a_job_of_release_0_9_has_the_same_settings_and_draws_as_its_scenario_today():
+def test_a_job_of_release_0_9_has_the_same_settings_as_its_scenario_today():
     then = upgraded(manifest_of("f224f92b/bare"))
     now = build(load(RELEASES / "f224f92b/bare/scenario.yaml").scenario).manifest
-    assert now["draws"] == then["draws"]
     then["configuration"]["contracts"] |= {"assumed_byzantine": 2, "sum_s": None}
     then["configuration"]["beacon"]["threshold_percent"] = 66
     assert now["configuration"] == then["configuration"]

@@ -4,7 +4,7 @@ import pytest
 from test_layers import ROOT, read_imports, written
 
 SCHEMA = ("sections", "schema", "fields", "applicability", "verification", "privacy_checks", "keys", "catalogue")
-DECLARATIONS = (*SCHEMA, "editor_schema", "contract_terms", "job_settings")
+DECLARATIONS = (*SCHEMA, "editor_schema", "contract_terms", "job_settings", "marks", "conflicts")
 """What says which keys there are; it belongs to no stage."""
 TREE = ("parsing.locate", "parsing.yaml_text", "parsing.torch_objects")
 """The type that passes between the stages, and how to read its values; none of these changes a tree."""

@@ -6,13 +6,14 @@ from typing import Annotated, get_args, get_origin
 
 import pytest
 
-from simdfl.plugins.protocols import OPTIONAL_KEYS, SHIPPED
+from simdfl.plugins.protocols import SHIPPED
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import LIVE, UNDECLARED, Mark, NoEffect, fields_by_key, is_within, marked
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.catalogue import KINDS_AT
 from simdfl.scenario.fields import Registered, Section
 from simdfl.scenario.inert_keys import inert_keys
 from simdfl.scenario.manifest_settings import declare
+from simdfl.scenario.marks import LIVE, UNDECLARED, Mark, fields_by_key, is_within, marked
 from simdfl.scenario.resolve.files import FILE_KEYS
 
 FIELDS = fields_by_key(Scenario)
@@ -34,7 +35,7 @@ def test_marks_are_found_in_sections_and_in_optional_ones():
 
 
 def test_a_manifest_declares_no_key_that_its_protocol_ignores():
-    ignored = [key for key in FIELDS if not SHIPPED["verified"].uses(key)]
+    ignored = [key for key in FIELDS if not uses(SHIPPED["verified"], key)]
     assert not [key for key in ignored if not is_within(key, marked(Scenario, UNDECLARED))], "mark it UNDECLARED"
 
 
@@ -45,10 +46,6 @@ def test_an_undeclared_key_is_left_out_at_any_depth():
     assert declared["learning"]["privacy"] == {"data": "private", "dp": None}
     assert "nominal_parameters" not in declared["learning"]
     assert "peers" not in declared
-
-
-def test_protocols_list_only_keys_that_exist():
-    assert FIELDS.keys() >= OPTIONAL_KEYS
 
 
 def test_a_key_that_takes_a_name_says_of_which_kind():
@@ -70,7 +67,7 @@ def test_no_mark_stands_inside_a_union_or_a_list_where_nothing_reads_it():
         parts = list(parts_of(field.annotation))
         if get_origin(field.annotation) in (list, tuple):
             parts += [mark for inner in getattr(parts[0], "model_fields", {}).values() for mark in inner.metadata]
-        assert not [part for part in parts if isinstance(part, Mark | NoEffect)], key
+        assert not [part for part in parts if isinstance(part, Mark)], key
 
 
 @pytest.mark.parametrize(("protocol", "reason"), [("parameter_server", "server"), ("all_reduce", "latency_ms")])

@@ -376,8 +376,7 @@ def outcome(protocol, *batches):
 
 @pytest.fixture(autouse=True)
 def _one_name_for_all_jobs(monkeypatch, tmp_path):
-    """A verified job's draws follow from its declared settings, so that any key would seem to have an effect."""
-    monkeypatch.setattr(manifest, "deviations", lambda scenario: {})
+    """A verified job's trace follows from its declared settings, so that any key would seem to have an effect."""
     monkeypatch.setattr(manifest, "_resolved", lambda scenario: {"learning": {}})
     monkeypatch.chdir(tmp_path)
     np.save("weights.npy", np.full(50, 0.01, np.float32))

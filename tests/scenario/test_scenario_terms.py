@@ -21,5 +21,5 @@ def test_a_dealing_holds_many_secrets_only_where_that_is_safe_and_possible() -> 
     assert percent("contracts.assumed_byzantine=4", "protocol.validators=1") == 50
     assert [percent(peers=count) for count in (200, 201)] == [66, 50]
     assert percent("beacon.scheme=pvss_scrape") == percent("beacon.verification=on_chain") == 50
-    with pytest.raises(UserError, match="use at most 50"):
+    with pytest.raises(UserError, match=r"or beacon\.threshold_percent: 50"):
         percent("beacon.scheme=randao", "beacon.threshold_percent=51")

@@ -8,7 +8,7 @@ from simdfl.scenario.inert_keys import inert_notices
 from simdfl.scenario.load import published
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import build
-from simdfl.simulation.effects import check_effects
+from simdfl.simulation.idle_settings import refuse_idle
 
 SAFE = {
     "validators": 0,
@@ -83,7 +83,7 @@ def test_a_job_gets_the_safest_set_that_it_allows_and_no_notice_about_it(changes
     job = scenario(*changes)
     assert values(job) == expected
     assert inert_notices(job) == []
-    check_effects([job])
+    refuse_idle([job])
 
 
 @pytest.mark.parametrize(("peers", "tolerated"), [(4, 1), (6, 1), (7, 2), (10, 3), (12, 3)])
@@ -112,7 +112,7 @@ def test_a_bare_job_tolerates_just_under_a_third_of_its_peers(peers, tolerated):
 )
 def test_a_stated_key_that_cannot_act_is_refused(changes, key):
     def start():
-        check_effects([scenario(*changes)])
+        refuse_idle([scenario(*changes)])
         build(scenario(*changes))
 
     with pytest.raises(UserError, match=key):

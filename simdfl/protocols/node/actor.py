@@ -14,7 +14,7 @@ from simdfl.errors import UserError
 from simdfl.learning.devices import DeviceProfile
 from simdfl.notices import OTHER, notify
 from simdfl.plugins.binding import signature_of
-from simdfl.plugins.protocols import BEACON_KEYS, OF_BEACON, Pattern, Traits, node_traits
+from simdfl.plugins.protocols import OF_BEACON, Pattern, Traits, node_traits
 from simdfl.protocols.node.attached import Readable, Wait, amount, one_of
 from simdfl.protocols.node.chain_calls import ChainCalls
 from simdfl.protocols.node.sample_calls import SampleCalls
@@ -56,7 +56,7 @@ class _DerivedTraits:
             is_synchronous=bool(kind.is_synchronous),
         )
         if kind.has_beacon:
-            traits = replace(traits, keys=traits.keys | BEACON_KEYS, decisions=traits.decisions | OF_BEACON)
+            traits = replace(traits, has_beacon=True, decisions=traits.decisions | OF_BEACON)
         hides_updates = bool(kind.hides_updates) and traits.has_server
         return replace(
             traits,

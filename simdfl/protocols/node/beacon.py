@@ -19,10 +19,13 @@ from simdfl.crypto.hashing import digest
 from simdfl.errors import CryptoError
 from simdfl.kernel.actor import Life
 from simdfl.peers.false_dealings import DealingView
-from simdfl.plugins.protocols import BEACON_KEYS, OF_BEACON
+from simdfl.plugins.protocols import OF_BEACON
 from simdfl.protocols.node.job import NodeJob
 from simdfl.protocols.node.peer import NodePeer
 from simdfl.rng import Rng
+
+BEACON_KEYS = frozenset({"beacon.scheme", "beacon.group", "beacon.threshold_percent", "beacon.paired"})
+"""The scenario keys that have an effect once a node draws from its beacon."""
 
 DEAL, OPEN, RECOVER = range(3)
 """The topics of a round; the recovery of dealer i has the topic ``RECOVER + i``."""

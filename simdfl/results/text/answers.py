@@ -20,6 +20,7 @@ from simdfl.results.text.model_sheets import score
 from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.run_sentences import dropped_sentence, rollback_sentence
+from simdfl.scenario.applicability import uses
 from simdfl.support.formatting import count_of, format_duration, listed
 from simdfl.units import ETHER, format_bytes, format_wei
 
@@ -88,7 +89,7 @@ def _uncounted(tables: RunTables) -> str:
 
 def _poisoned_updates_used(tables: RunTables) -> int:
     """Return how many poisoned updates have entered an aggregate, in a protocol that cannot undo them."""
-    if tables.traits(tables.main).uses("protocol.rollback_steps"):
+    if uses(tables.traits(tables.main), "protocol.rollback_steps"):
         return 0
     return sum(row["poisoned"] and row["dropped"] < 1 for row in tables.rows(tables.main, "aggregation"))
 

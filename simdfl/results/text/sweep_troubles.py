@@ -12,7 +12,7 @@ from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.design import Design
 from simdfl.results.sweeps.estimates import has_values
-from simdfl.scenario.applicability import is_within
+from simdfl.scenario.marks import is_within
 from simdfl.scenario.sweeps.points import MAIN
 
 MOST_NAMED = 4

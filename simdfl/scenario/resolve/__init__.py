@@ -10,7 +10,8 @@ checks across sections see what it has found, such as the number of peers. It pa
 * ``peer_count``: the number of peers, from a graph, a table of devices or the data
 * ``defaults``: values that follow from other keys; ``sparse_defaults``: those for texts and sparse matrices
 
-It may import its parent's modules, and what these may; of the packages beside it, only ``parsing``.
+It may import its parent's modules, and what these may; of the packages beside it, only ``parsing`` and
+``sections``.
 """
 
 from simdfl.notices import Notice

@@ -7,7 +7,9 @@ from simdfl.data.readers import READERS, reader_named
 from simdfl.notices import Notice
 from simdfl.plugins.references import Reference
 from simdfl.scenario.keys import DATASET, default_at
+from simdfl.scenario.marks import DEADLINE, marked
 from simdfl.scenario.parsing.locate import Tree, dotted
+from simdfl.scenario.sections import Contracts
 from simdfl.support.trees import value_at
 
 REGRESSION_RATE = 0.01
@@ -85,7 +87,5 @@ def drop_idle_lengthening(tree: Tree) -> None:
     path, contracts = ("contracts", "short_deadlines"), tree.value.get("contracts")
     if value_at(tree.value, path) != "lengthen" or tree.is_change(path):
         return
-    from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S  # it imports the contracts
-
-    if not any(map(contracts.get, USUAL_WITH_SUM_S)):
+    if not any(map(contracts.get, marked(Contracts, DEADLINE))):
         del contracts["short_deadlines"]

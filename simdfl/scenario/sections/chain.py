@@ -1,18 +1,9 @@
 """The sections ``beacon``, ``contracts`` and ``chain``."""
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
-from simdfl.scenario.applicability import (
-    DERIVED,
-    LIVE,
-    MUST_APPLY,
-    UNDECLARED,
-    NoEffect,
-    has_grace,
-    protocol_traits,
-)
 from simdfl.scenario.fields import (
     PARAMS,
     BlockGas,
@@ -30,21 +21,38 @@ from simdfl.scenario.fields import (
     derivable,
     unstated,
 )
+from simdfl.scenario.marks import (
+    DEADLINE,
+    DERIVED,
+    FOR_ALL,
+    FOR_CHAINS,
+    FOR_CHECKED,
+    LIVE,
+    MUST_APPLY,
+    NOT_IN_TWIN,
+    UNDECLARED,
+    NoEffect,
+    UsedBy,
+    marked,
+)
 
 CHOSEN = "whole seconds; null: as long as this job needs"
+_FOR_BEACONS = UsedBy(lambda traits: traits.has_beacon)
 
 
 class Beacon(Section):
     """The randomness beacon: publicly verifiable secret sharing (PVSS), or a weaker baseline."""
 
-    scheme: Literal["pvss_ldei", "pvss_scrape", "pvss_schoenmakers", "commit_reveal", "randao", "ideal"] = Field(
+    scheme: Annotated[
+        Literal["pvss_ldei", "pvss_scrape", "pvss_schoenmakers", "commit_reveal", "randao", "ideal"], _FOR_BEACONS
+    ] = Field(
         default="pvss_ldei",
         description=(
             "Randomness beacon: PVSS with one of three proofs; hash commitments, where a withheld secret is "
             "skipped and its dealer slashed (commit_reveal) or not (randao); or a trusted dealer (ideal)."
         ),
     )
-    threshold_percent: Annotated[int | None, LIVE] = Field(
+    threshold_percent: Annotated[int | None, LIVE, _FOR_BEACONS] = Field(
         default=None,
         ge=1,
         le=100,
@@ -53,7 +61,7 @@ class Beacon(Section):
             "pvss_ldei serves several outputs; null: 66 where it can, else 50."
         ),
     )
-    group: Literal["bls12_381", "bls12_381_reference", "ideal"] = Field(
+    group: Annotated[Literal["bls12_381", "bls12_381_reference", "ideal"], _FOR_BEACONS] = Field(
         default="bls12_381",
         description="Group of the sharing; bls12_381_reference is the same curve by py_ecc, readable and "
         "a hundred times slower; ideal is additive integers: same bytes, no secrecy, for sweeps.",
@@ -70,7 +78,7 @@ class Beacon(Section):
             "contract, before accepting each (on_chain, pvss_ldei only)."
         ),
     )
-    paired: bool = Field(
+    paired: Annotated[bool, UsedBy(lambda traits: traits.has_beacon or traits.is_checked)] = Field(
         default=False,
         description=(
             "Common random numbers: all runs of one seed draw the same validators, and the twin's batches. "
@@ -95,33 +103,31 @@ class Contribution(Section):
     )
 
 
-def sets_no_deadline(scenario: Any) -> bool:
-    """Return whether a scenario leaves all deadlines to simdfl."""
-    # It imports the contracts, which loading a scenario does not need.
-    from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S
-
-    return not any(getattr(scenario.contracts, name) for name in USUAL_WITH_SUM_S)
-
-
+_FOR_TOLERANCE = UsedBy(lambda traits: traits.has_stakes or (traits.chooses_rule and not traits.has_own_models))
 _WITH_A_MEAN = NoEffect(
     "with a mean, which tolerates no Byzantine peer",
-    lambda s: not protocol_traits(s).has_stakes and s.protocol.rule.name in ("mean", "weighted_mean"),
+    lambda s: not s.traits.has_stakes and s.protocol.rule.name in ("mean", "weighted_mean"),
 )
-_WITHOUT_DEADLINES = NoEffect("unless a deadline is set", sets_no_deadline)
+_WITHOUT_DEADLINES = NoEffect("unless a deadline is set", lambda s: not s.contracts.sets_deadline)
 _UNLESS_PARTITIONED = NoEffect(
     "unless protocol.exchange is partitioned", lambda s: s.protocol.exchange != "partitioned"
 )
 _UNLESS_PAUSING = NoEffect("unless contracts.absence is pause", lambda s: s.contracts.absence != "pause")
-_WITHOUT_GRACE = NoEffect("without a grace (contracts.grace_percent)", lambda s: not has_grace(s))
+_WITHOUT_GRACE = NoEffect(
+    "without a grace (contracts.grace_percent)",
+    lambda s: not s.contracts.grace_percent or s.contracts.absence != "pause",
+)
 
 
 class Contracts(Section):
     """Stakes, rewards and deadlines, fixed before the first registration."""
 
-    deposit_wei: Annotated[Wei, LIVE] = Field(
+    deposit_wei: Annotated[Wei, LIVE, FOR_CHAINS] = Field(
         default=32 * 10**18, description="Stake of each peer, wei; 32e18 is 32 ETH."
     )
-    reward_wei: Annotated[Wei, LIVE] = Field(default=10**15, description="Reward of a peer for a step, wei.")
+    reward_wei: Annotated[Wei, LIVE, FOR_CHAINS] = Field(
+        default=10**15, description="Reward of a peer for a step, wei."
+    )
     reporter_percent: Annotated[int, LIVE] = Field(
         default=25, ge=0, le=50, description="Reporter's share of a slashed stake, %."
     )
@@ -131,7 +137,7 @@ class Contracts(Section):
             "Gradients that are checked but not aggregated before a late joiner takes part; 0: no late joins."
         ),
     )
-    assumed_byzantine: Annotated[Whole | None, LIVE, _WITH_A_MEAN] = Field(
+    assumed_byzantine: Annotated[Whole | None, LIVE, _WITH_A_MEAN, _FOR_TOLERANCE, NOT_IN_TWIN] = Field(
         default=None,
         description=(
             "Byzantine peers to tolerate (b), and the default f of the aggregator at a server or in all_reduce. "
@@ -179,34 +185,39 @@ class Contracts(Section):
             "what all but the b slowest devices need, or all if peers have data of their own."
         ),
     )
-    register_s: Annotated[Count | None, LIVE] = Field(
+    register_s: Annotated[Count | None, LIVE, DEADLINE] = Field(
         default=None, description=f"Time for registering, {CHOSEN}."
     )
-    deal_s: Annotated[Count | None, LIVE] = Field(
+    deal_s: Annotated[Count | None, LIVE, DEADLINE] = Field(
         default=None, description=f"Time for dealing secrets, half of it to post and half to check, {CHOSEN}."
     )
-    commit_s: Annotated[Count | None, LIVE] = Field(
+    commit_s: Annotated[Count | None, LIVE, DEADLINE, FOR_CHECKED] = Field(
         default=None, description=f"Time for committing to gradients, {CHOSEN}."
     )
-    sum_s: Annotated[Count | None, LIVE, _UNLESS_PARTITIONED] = Field(
+    sum_s: Annotated[Count | None, LIVE, _UNLESS_PARTITIONED, DEADLINE] = Field(
         default=None,
         description=f"Time for adding up partitions; without a grace, peers give up after half of it, {CHOSEN}.",
     )
-    reveal_s: Annotated[Count | None, LIVE] = Field(
+    reveal_s: Annotated[Count | None, LIVE, DEADLINE, UsedBy(lambda traits: traits.has_timeouts)] = Field(
         default=None, description=f"Time for exchanging gradients and revealing secrets, {CHOSEN}."
     )
-    recover_s: Annotated[Count | None, LIVE] = Field(
+    recover_s: Annotated[Count | None, LIVE, DEADLINE] = Field(
         default=None, description=f"Time for recovering withheld secrets, {CHOSEN}."
     )
-    vote_s: Annotated[Count | None, LIVE] = Field(
+    vote_s: Annotated[Count | None, LIVE, DEADLINE, FOR_CHECKED] = Field(
         default=None, description=f"Time for one voting period of a dispute, {CHOSEN}."
     )
-    short_deadlines: Annotated[Literal["refuse", "lengthen"], LIVE, _WITHOUT_DEADLINES] = Field(
+    short_deadlines: Annotated[Literal["refuse", "lengthen"], LIVE, _WITHOUT_DEADLINES, FOR_ALL] = Field(
         default="refuse",
         description="What becomes of a deadline that honest peers cannot meet; lengthen gives a notice.",
     )
 
     _derived = unstated(absence="auto", grace_percent="auto")
+
+    @property
+    def sets_deadline(self) -> bool:
+        """Whether any deadline is stated, and not left to simdfl."""
+        return any(getattr(self, name) for name in marked(Contracts, DEADLINE))
 
 
 class SourceConfig(Section):
@@ -236,7 +247,7 @@ class Demand(Section):
 
 ROLLUPS = ("optimism", "base", "arbitrum")
 _UNLESS_ROLLUP = NoEffect("unless chain.profile is a shipped rollup", lambda s: s.chain.profile not in ROLLUPS)
-_IN_VERIFIED = NoEffect("on the contracts of verified", lambda s: protocol_traits(s).has_stakes)
+_IN_VERIFIED = NoEffect("on the contracts of verified", lambda s: s.traits.has_stakes)
 
 
 class Chain(Section):

@@ -4,8 +4,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator
 
+from simdfl.plugins.protocols import known_traits
 from simdfl.plugins.registry import is_own
-from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, protocol_traits, replays_moments
 from simdfl.scenario.fields import (
     PARAMS,
     BatchSize,
@@ -18,6 +18,17 @@ from simdfl.scenario.fields import (
     Whole,
     mistake,
     partition_of_lists,
+)
+from simdfl.scenario.marks import (
+    FOR_CHECKED,
+    FOR_STAKES,
+    LIVE,
+    MUST_ACT,
+    NOT_IN_TWIN,
+    UNDECLARED,
+    Agrees,
+    NoEffect,
+    UsedBy,
 )
 
 
@@ -103,7 +114,7 @@ class DecayGroup(Section):
     factor: float = Field(default=0.0, ge=0, description="Their weight decay over the optimiser's, no unit.")
 
 
-def _lacks_decay(optimiser: Any) -> bool:
+def _lacks_decay(optimiser: OptimiserConfig | LocalOptimiserConfig) -> bool:
     return is_own(optimiser.name) or not (optimiser.params.get("weight_decay") or optimiser.params.get("decay"))
 
 
@@ -172,7 +183,7 @@ _UNLESS_ADAMW = NoEffect(
 )
 _WITH_REPLAYS = NoEffect(
     "with protocol.replay_steps, which keeps the moments",
-    lambda s: replays_moments(s) and protocol_traits(s).uses("protocol.replay_steps"),
+    lambda s: s.protocol.replay_steps and s.learning.carries_moments and s.traits.can_restart_state,
 )
 _WITH_ONE_LOCAL_STEP = NoEffect("with one local step", lambda s: _makes_one_local_step(s.learning))
 _WITHOUT_SHORT_BATCHES = NoEffect(
@@ -193,10 +204,10 @@ class LocalStepsConfig(Section):
     optimiser: LocalOptimiserConfig = Field(
         default_factory=LocalOptimiserConfig, description="The optimiser of these steps."
     )
-    stretches: Count = Field(
+    stretches: Annotated[Count, FOR_STAKES] = Field(
         default=1, description="Segments of a round, of which a validator recomputes one (tolerant arithmetic)."
     )
-    moments: Annotated[Literal["auto", "reset", "rescaled"], _UNLESS_ADAMW, _WITH_REPLAYS] = Field(
+    moments: Annotated[Literal["auto", "reset", "rescaled"], _UNLESS_ADAMW, _WITH_REPLAYS, FOR_CHECKED] = Field(
         default="auto",
         description=(
             "auto: the local optimiser restarts in each round where rounds are recomputed, or every "
@@ -244,7 +255,12 @@ class CompressionConfig(Section):
         default="none", description="Compression: a registered name, or your own as module:Name."
     )
     params: Params = Field(default_factory=dict, description=PARAMS)
-    error_feedback: float | None = Field(
+    error_feedback: Annotated[
+        float | None,
+        UsedBy(lambda traits: traits.sends != "models"),
+        MUST_ACT,
+        Agrees(lambda s: s.learning.compression.error_feedback == 0),
+    ] = Field(
         default=None,
         ge=0.0,
         lt=1.0,
@@ -321,21 +337,21 @@ class Leakage(Section):
     iterations: Count = Field(default=1000, description="Optimiser steps of the inversion, and of its control.")
 
 
-def privacy_needs_recomputing(learning: Any) -> bool:
+def privacy_needs_recomputing(learning: Learning) -> bool:
     """Return whether ``learning.privacy.data`` can matter only to peers that recompute gradients."""
     # Private data of the user's own stay out of the result folder.
     is_own_data = ":" in learning.dataset.name or "file" in learning.dataset.params
     return bool(learning.partition) and not learning.privacy.dp and not is_own_data
 
 
-def _never_recomputes(scenario: Any) -> bool:
+def _never_recomputes(protocol_name: str) -> bool:
     """Return whether that is known before the run; a user's protocol shows it only by running."""
-    return not protocol_traits(scenario).is_checked and not is_own(scenario.protocol.name)
+    return not is_own(protocol_name) and not known_traits(protocol_name).is_checked
 
 
 _IF_NOT_RECOMPUTED = NoEffect(
     "beside a partition where nobody recomputes gradients",
-    lambda s: _never_recomputes(s) and privacy_needs_recomputing(s.learning),
+    lambda s: _never_recomputes(s.protocol.name) and privacy_needs_recomputing(s.learning),
 )
 
 
@@ -348,7 +364,7 @@ class Privacy(Section):
     dp: DifferentialPrivacy | None = Field(
         default=None, description="Differential privacy, for private data without verification; null: none."
     )
-    leakage: Annotated[Leakage | None, UNDECLARED] = Field(
+    leakage: Annotated[Leakage | None, UNDECLARED, NOT_IN_TWIN] = Field(
         default=None, description="Measure what a receiver reconstructs from gradients of images; null: do not."
     )
 
@@ -358,7 +374,7 @@ class Privacy(Section):
         return self.dp is not None and self.dp.noise == "central"
 
 
-def _names_own_code(section: Any) -> bool:
+def _names_own_code(section: object) -> bool:
     return isinstance(section, dict) and (
         ":" in str(section.get("name")) or any(map(_names_own_code, section.values()))
     )
@@ -402,13 +418,13 @@ class Learning(Section):
         default=None,
         description="File with the first weights: .npy, .npz, safetensors or a state_dict; null: the model's.",
     )
-    initial_spread: Annotated[float, UNDECLARED] = Field(
+    initial_spread: Annotated[float, UNDECLARED, UsedBy(lambda traits: traits.has_own_models), MUST_ACT] = Field(
         default=0.0,
         ge=0,
         le=1e6,
         description="Standard deviation of Gaussian noise on each peer's own first weights, weight units.",
     )
-    bind_code: Annotated[bool, LIVE, _WITHOUT_OWN_CODE] = Field(
+    bind_code: Annotated[bool, LIVE, _WITHOUT_OWN_CODE, FOR_STAKES] = Field(
         default=False,
         description=(
             "Declare the hashes of your own code in the manifest, for simdfl audit --trust-code; with a Flax, "
@@ -422,7 +438,7 @@ class Learning(Section):
         default_factory=OptimiserConfig,
         description="The optimiser; beside local steps, the outer one, or theirs if they state none.",
     )
-    worker_momentum: Annotated[float, UNDECLARED] = Field(
+    worker_momentum: Annotated[float, UNDECLARED, UsedBy(lambda traits: not traits.is_checked), MUST_ACT] = Field(
         default=0.0,
         ge=0,
         lt=1,
@@ -449,6 +465,19 @@ class Learning(Section):
         default=None,
         description="Operations of one sample's gradient in a cost profile; null: as the parameters grow.",
     )
+
+    @property
+    def carries_moments(self) -> bool:
+        """Whether a local optimiser has moments that may outlast a round; plain SGD has none."""
+        rounds = self.local_steps
+        if rounds is None or rounds.moments == "reset":
+            return False
+        return bool(rounds.optimiser.name != "sgd" or rounds.optimiser.params.get("momentum"))
+
+    @property
+    def carries_state(self) -> bool:
+        """Whether a peer's update may depend on its earlier ones: by a residual, or by local moments."""
+        return self.compression.feedback > 0 or self.carries_moments
 
     @model_validator(mode="after")
     def _check(self) -> Learning:

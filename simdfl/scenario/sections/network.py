@@ -1,10 +1,10 @@
 """The sections ``topology`` and ``network``."""
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
-from simdfl.scenario.applicability import IGNORED_LIVE, LIVE, NoEffect, protocol_traits
+from simdfl.plugins.protocols import Traits
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.fields import (
     PARAMS,
@@ -16,6 +16,18 @@ from simdfl.scenario.fields import (
     Positive,
     Registered,
     Section,
+)
+from simdfl.scenario.marks import (
+    FOR_STAKES,
+    IGNORED_LIVE,
+    LIVE,
+    MUST_ACT,
+    NOT_IN_TWIN,
+    SILENCING,
+    Agrees,
+    Formerly,
+    NoEffect,
+    UsedBy,
 )
 
 
@@ -83,7 +95,9 @@ class ServerConfig(Section):
         default=None, description="Its upload, Mbit/s; null: 10 Gbit/s, unless network.bandwidth is unlimited."
     )
     downlink_mbps: Mbps | None = Field(default=None, description="Its download, Mbit/s; null: likewise.")
-    host: HostConfig | None = Field(default=None, description="Its own software's time; null: network.host.")
+    host: Annotated[HostConfig | None, Formerly(None)] = Field(
+        default=None, description="Its own software's time; null: network.host."
+    )
 
     @property
     def is_equidistant(self) -> bool:
@@ -91,22 +105,33 @@ class ServerConfig(Section):
         return self.region is None and self.access_latency_ms is not None
 
 
-def _has_unlimited_host(scenario: Any) -> bool:
+def _has_unlimited_host(network: Network, traits: Traits) -> bool:
     """Return whether the link of the server, or of the chain's entry, follows ``network.bandwidth``."""
-    traits = protocol_traits(scenario)
-    return scenario.network.bandwidth == "unlimited" and (traits.has_host or traits.uses("chain"))
+    return network.bandwidth == "unlimited" and (traits.has_host or traits.has_chain)
+
+
+def _has_fixed_latency_throughout(network: Network, n_peers: int) -> bool:
+    """Return whether the latencies are a matrix that gives ``latency_ms`` between any two peers."""
+    matrix = network.latency
+    if not isinstance(matrix, list) or network.latency_ms is None:
+        return False
+    expected_ms = network.latency_ms * (2 if network.latency_kind == "round_trip" else 1)
+    # With a row for each peer, no two peers share a site, and the diagonal says nothing.
+    has_shared_sites = len(matrix) != n_peers
+    cells = [cell for i, row in enumerate(matrix) for j, cell in enumerate(row) if i != j or has_shared_sites]
+    return all(cell == expected_ms for cell in cells)
 
 
 _WITH_SERVER = NoEffect(
-    "on messages to and from the server or store (see network.server)", lambda s: protocol_traits(s).is_star
+    "on messages to and from the server or store (see network.server)", lambda s: s.traits.is_star
 )
 _WITH_EQUIDISTANT_SERVER = NoEffect(
     "where network.server has a latency and no region",
-    lambda s: protocol_traits(s).is_star and s.network.server and s.network.server.is_equidistant,
+    lambda s: s.traits.is_star and s.network.server and s.network.server.is_equidistant,
 )
 _BESIDE_FIXED_BANDWIDTH = NoEffect(
     "beside network.uplink_mbps and network.downlink_mbps",
-    lambda s: s.network.uplink_mbps and s.network.downlink_mbps and not _has_unlimited_host(s),
+    lambda s: s.network.uplink_mbps and s.network.downlink_mbps and not _has_unlimited_host(s.network, s.traits),
 )
 _ON_SHIPPED_TABLE = NoEffect(
     "on a shipped table", lambda s: s.network.latency in list(names_at("network.latency"))
@@ -114,13 +139,18 @@ _ON_SHIPPED_TABLE = NoEffect(
 _WITHOUT_TCP = NoEffect("where network.transport is ideal", lambda s: s.network.transport == "ideal")
 _AMONG_NEIGHBOURS = NoEffect(
     "where peers send only to their neighbours anyway",
-    lambda s: protocol_traits(s).sends == "models" and protocol_traits(s).follows_directions,
+    lambda s: s.traits.sends == "models" and s.traits.follows_directions,
 )
 _WITHOUT_JITTER = NoEffect(
     "where network.jitter is 0",
     lambda s: not (s.network.jitter if s.network.jitter_ms is None else s.network.jitter_ms),
 )
 _BESIDE_FIXED_JITTER = NoEffect("beside network.jitter_ms", lambda s: s.network.jitter_ms is not None)
+_NO_JITTER_ANYWAY = Agrees(
+    lambda s: s.network.jitter == 0 and (not s.network.jitter_ms or _WITH_EQUIDISTANT_SERVER.holds(s))
+)
+_SAME_LATENCY_ANYWAY = Agrees(lambda s: _has_fixed_latency_throughout(s.network, s.peers.count))
+_IDEAL_HOST = {"name": "ideal", "rate_mbps": None, "exchange_ms": None}
 
 
 class Network(Section):
@@ -133,14 +163,14 @@ class Network(Section):
             "(auto). All give the same results."
         ),
     )
-    knowledge: Annotated[Literal["shared", "local"], IGNORED_LIVE] = Field(
+    knowledge: Annotated[Literal["shared", "local"], IGNORED_LIVE, FOR_STAKES] = Field(
         default="shared",
         description=(
             "What verified peers know: one index of the chain and every receiver's verdict (shared), or only "
             "their own blocks, and rejected messages cost bandwidth (local, slower)."
         ),
     )
-    latency: Annotated[Latencies, LIVE, _WITH_EQUIDISTANT_SERVER] = Field(
+    latency: Annotated[Latencies, LIVE, _WITH_EQUIDISTANT_SERVER, MUST_ACT, _SAME_LATENCY_ANYWAY] = Field(
         default="simblock_2019",
         description="Latencies between regions: a shipped table, a file (matrix or pairs), or a matrix in ms.",
     )
@@ -156,25 +186,25 @@ class Network(Section):
     shares: Annotated[Registered, LIVE] = Field(
         default="bitcoin_2019", description="Table of the share of peers in each region."
     )
-    bandwidth: Annotated[Registered, LIVE, _BESIDE_FIXED_BANDWIDTH] = Field(
+    bandwidth: Annotated[Registered, LIVE, _BESIDE_FIXED_BANDWIDTH, MUST_ACT] = Field(
         default="simblock_2019", description="Table of access bandwidths by region, or unlimited."
     )
-    uplink_mbps: Annotated[Mbps | None, LIVE] = Field(
+    uplink_mbps: Annotated[Mbps | None, LIVE, SILENCING] = Field(
         default=None, description="Every peer's upload, Mbit/s; null: the table."
     )
-    downlink_mbps: Annotated[Mbps | None, LIVE] = Field(
+    downlink_mbps: Annotated[Mbps | None, LIVE, SILENCING] = Field(
         default=None, description="Every peer's download, Mbit/s; null: the table."
     )
-    latency_ms: Annotated[Milliseconds | None, LIVE, _WITH_EQUIDISTANT_SERVER] = Field(
+    latency_ms: Annotated[Milliseconds | None, LIVE, _WITH_EQUIDISTANT_SERVER, SILENCING] = Field(
         default=None, description="One-way latency between any two peers, ms; null: the table."
     )
     access_latency_ms: Annotated[Milliseconds, LIVE] = Field(
         default=2.0, description="Latency of each access link each way, ms."
     )
-    jitter: Annotated[NotNegative, LIVE, _WITH_EQUIDISTANT_SERVER, _BESIDE_FIXED_JITTER] = Field(
-        default=1.0, description="Factor on the table's jitter, no unit; 0 is none."
-    )
-    jitter_ms: Annotated[Milliseconds | None, _WITH_EQUIDISTANT_SERVER] = Field(
+    jitter: Annotated[
+        NotNegative, LIVE, _WITH_EQUIDISTANT_SERVER, _BESIDE_FIXED_JITTER, MUST_ACT, _NO_JITTER_ANYWAY
+    ] = Field(default=1.0, description="Factor on the table's jitter, no unit; 0 is none.")
+    jitter_ms: Annotated[Milliseconds | None, _WITH_EQUIDISTANT_SERVER, SILENCING] = Field(
         default=None,
         description="Random delay beyond the latency that one message in ten exceeds, ms; null: the table's. It "
         "grows with the latency where a link, a peer or an episode has its own.",
@@ -198,16 +228,18 @@ class Network(Section):
     connections: Annotated[int, _WITHOUT_TCP] = Field(
         default=1, ge=1, le=1024, description="Parallel TCP streams for each pair of hosts."
     )
-    routing: Annotated[Literal["direct", "overlay"], _WITH_SERVER, _AMONG_NEIGHBOURS] = Field(
+    routing: Annotated[Literal["direct", "overlay"], _WITH_SERVER, _AMONG_NEIGHBOURS, SILENCING] = Field(
         default="direct",
         description="Whom a peer connects to: any other (direct), or only its neighbours, who relay (overlay).",
     )
     loss: float = Field(default=0.0, ge=0, lt=1, description="Probability that a packet is lost and resent.")
-    host: Annotated[HostConfig, LIVE] = Field(
+    host: Annotated[HostConfig, LIVE, Formerly(_IDEAL_HOST)] = Field(
         default_factory=HostConfig, description="The time that hosts take for messages."
     )
-    server: ServerConfig | None = Field(
+    server: Annotated[ServerConfig | None, SILENCING, NOT_IN_TWIN] = Field(
         default=None, description="The server or store; null: in the most central region, at 10 Gbit/s."
     )
     schedule: list[SpellConfig] = Field(default_factory=list, description="Conditions that change in the run.")
-    gossip: GossipConfig = Field(default_factory=GossipConfig, description="How broadcasts spread.")
+    gossip: Annotated[GossipConfig, UsedBy(lambda traits: traits.broadcasts)] = Field(
+        default_factory=GossipConfig, description="How broadcasts spread."
+    )

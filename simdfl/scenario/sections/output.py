@@ -4,17 +4,20 @@ from typing import Annotated, Literal
 
 from pydantic import Field, model_validator
 
-from simdfl.scenario.applicability import LIVE, NoEffect, protocol_traits
 from simdfl.scenario.fields import (
     Folder,
     NotNegative,
     Section,
     mistake,
 )
+from simdfl.scenario.marks import (
+    LIVE,
+    NoEffect,
+)
 
 _WITHOUT_PRIVATE_AUDIT = NoEffect(
     "unless a verified run on private data has output.audit",
-    lambda s: not (s.learning.privacy.data == "private" and s.output.audit and protocol_traits(s).has_stakes),
+    lambda s: not (s.learning.privacy.data == "private" and s.output.audit and s.traits.has_stakes),
 )
 _WITHOUT_LEAKAGE = NoEffect("without learning.privacy.leakage", lambda s: not s.learning.privacy.leakage)
 

@@ -4,7 +4,6 @@ from typing import Annotated
 
 from pydantic import Field, model_validator
 
-from simdfl.scenario.applicability import LIVE, NoEffect, protocol_traits
 from simdfl.scenario.fields import (
     PARAMS,
     Count,
@@ -17,10 +16,14 @@ from simdfl.scenario.fields import (
     first_repeated,
     mistake,
 )
+from simdfl.scenario.marks import (
+    LIVE,
+    NoEffect,
+)
 
 _UNLESS_CHARGED_PORTABLE = NoEffect(
     "unless peers verify each other in portable arithmetic",
-    lambda s: s.protocol.arithmetic.name != "portable" or not protocol_traits(s).is_checked,
+    lambda s: s.protocol.arithmetic.name != "portable" or not s.traits.is_checked,
 )
 
 

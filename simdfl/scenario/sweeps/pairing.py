@@ -10,7 +10,7 @@ from typing import Any
 
 from simdfl.errors import UserError
 from simdfl.plugins.registry import find
-from simdfl.scenario.applicability import protocol_traits
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.normalise import tidy
@@ -47,16 +47,16 @@ def states_pairing(tree: Tree, baseline: str | None = None) -> bool:
 
 def paired(scenarios: Sequence[Scenario], stated: Sequence[bool]) -> list[Scenario]:
     """Return all scenarios of a sweep, with ``beacon.paired`` where it is not `stated` and does no harm."""
-    schemes = {one.beacon.scheme for one in scenarios if protocol_traits(one).uses("beacon.scheme")}
+    schemes = {one.beacon.scheme for one in scenarios if uses(one.traits, "beacon.scheme")}
     if len(schemes) > 1:
         return list(scenarios)
     return [one if keeps or not _should_pair(one) else _with_key(one) for one, keeps in zip(scenarios, stated)]
 
 
 def _should_pair(scenario: Scenario) -> bool:
-    traits = protocol_traits(scenario)
+    traits = scenario.traits
     # A Node has the twin's batches anyway, and only its run tells whether it draws from its beacon.
-    draws_batches = traits.is_checked and traits.uses("beacon.paired")
+    draws_batches = traits.is_checked and uses(traits, "beacon.paired")
     return draws_batches and not any(map(_attacks_beacon, _attack_names(scenario)))
 
 

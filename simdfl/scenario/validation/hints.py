@@ -11,10 +11,10 @@ from typing import Any
 
 from simdfl.plugins.foreign import foreign_name
 from simdfl.plugins.spelling import fold, match
-from simdfl.scenario.applicability import fields_by_key
 from simdfl.scenario.catalogue import KINDS_AT, catalogue_key, names_at
 from simdfl.scenario.fields import Path
 from simdfl.scenario.keys import GROUPS, NAME_KEYS, default_at, is_amount, is_number, schema_at, size_key
+from simdfl.scenario.marks import fields_by_key
 from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.scenario.parsing.yaml_text import inline
 from simdfl.scenario.schema import Scenario

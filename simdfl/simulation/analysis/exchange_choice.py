@@ -6,8 +6,8 @@ from statistics import fmean
 from contracts_model.ledger import OBJECTION
 from simdfl.notices import Notice
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
-from simdfl.scenario.applicability import has_grace, obstacle_to_pausing
-from simdfl.scenario.contract_terms import obstacle_to_partitions
+from simdfl.scenario.applicability import has_grace
+from simdfl.scenario.conflicts import PARTITIONS, PAUSE, obstacle
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.setups.verified.deadlines import durations
 from simdfl.simulation.world import World
@@ -58,7 +58,7 @@ def _cure(world: World, fallbacks: int) -> str:
     compress = f"; {NO_SUM_TO_SPOIL}" if fallbacks > 1 else ""
     if has_grace(scenario):
         return compress
-    if fallbacks < 2 or obstacle_to_pausing(scenario):
+    if fallbacks < 2 or obstacle(PAUSE, scenario):
         return f", and a longer contracts.sum_s helps only against a slow one{compress}"
     also = "" if scenario.contracts.absence == "pause" else " with contracts.absence: pause"
     return f"; contracts.grace_percent: 25{also} lets the wait follow the links, and shortens it{compress}"
@@ -70,7 +70,7 @@ def faster_exchange(world: World, step_s: float, compute_s: float) -> Row | None
     Undisturbed steps are estimated from the bytes on the slowest path; the cost of fallbacks is measured.
     With overlap, no exchange shortens a step below `compute_s`, the time of a peer's device.
     """
-    if world.job is None or world.chain is None or obstacle_to_partitions(world.scenario):
+    if world.job is None or world.chain is None or obstacle(PARTITIONS, world.scenario):
         return None
     n = world.scenario.peers.count
     profile = world.chain.profile

@@ -7,7 +7,7 @@ from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.terms import ENDED
 from simdfl.kernel import Actor
 from simdfl.notices import Notice
-from simdfl.scenario.applicability import obstacle_to_pausing
+from simdfl.scenario.conflicts import PAUSE, obstacle
 from simdfl.simulation.analysis.progress import lacking_updates_notices, left_out_notices, skipped_steps
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
@@ -109,8 +109,8 @@ def _cure(world: World) -> str:
     scenario = world.scenario
     if scenario.contracts.absence == "pause":
         return "raise contracts.pause_s, lower contracts.assumed_byzantine, or add peers"
-    _, change = obstacle_to_pausing(scenario) or ("", "")
-    also = f" and {change}" if change else ""
+    conflict = obstacle(PAUSE, scenario)
+    also = f" and {conflict.cure}" if conflict else ""
     return f"with contracts.absence: pause{also}, the job waits, and absence costs only rewards"
 
 

@@ -10,6 +10,7 @@ from simdfl.inputs.named_files import as_published
 from simdfl.learning.default_parameters import add_default_parameters
 from simdfl.plugins.registry import defaults_of, find, is_own
 from simdfl.plugins.spelling import match
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.contract_terms import deadlines, threshold_percent
 from simdfl.scenario.inert_keys import CONDITIONS
 from simdfl.scenario.manifest_settings import learning_rate
@@ -45,7 +46,7 @@ def settings_in_effect(world: World) -> dict[str, Any]:
     settings = {
         key: value
         for key, value in _leaves(tree, "")
-        if key not in idle and (world.traits.uses(key) or (is_routed and key.startswith("topology.")))
+        if key not in idle and (uses(world.traits, key) or (is_routed and key.startswith("topology.")))
     }
     if (rounds := world.training.engine.local_steps) is not None:
         key = "learning.local_steps.moments"

@@ -14,6 +14,7 @@ from simdfl.learning.engine.backend import device_name
 from simdfl.learning.partitioning.peer_data import count_classes
 from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
 from simdfl.simulation.analysis.aggregation_weights import aggregation_rows, dropped_figures
@@ -252,7 +253,7 @@ def _expected_byzantine(world: World) -> int | None:
     while isinstance(rule, PreAggregated):
         rule = rule.then
     f = getattr(rule, "f", None)
-    return f if sees_all and traits.uses("contracts.assumed_byzantine") and isinstance(f, int) else None
+    return f if sees_all and uses(traits, "contracts.assumed_byzantine") and isinstance(f, int) else None
 
 
 def _overlay_figures(world: World) -> dict[str, Any]:

@@ -11,8 +11,8 @@ from simdfl.notices import notify
 from simdfl.plugins.protocols import shipped_with, traits_of
 from simdfl.protocols.partners import make_partners
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import uses_overlay
 from simdfl.scenario.inert_keys import Idle
+from simdfl.scenario.schema import uses_overlay
 from topologies.overlays import one_way_links
 from topologies.plans import PLAN
 

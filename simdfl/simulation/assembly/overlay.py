@@ -15,8 +15,9 @@ from simdfl.plugins.protocols import traits_of
 from simdfl.plugins.registry import bind_rest, find
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import uses_overlay
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.resolve.peer_count import graph_options
+from simdfl.scenario.schema import uses_overlay
 from simdfl.scenario.sections import Topology
 from simdfl.simulation.assembly.graph_use import idle_in_graph, tell_of_lost_sums, value_kinds
 from topologies.measures import is_honest_connected
@@ -65,7 +66,7 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
             return _for_protocol(overlay, scenario)
         first = overlay if first is None else first
     assert first is not None
-    if not traits_of(scenario.protocol.name).uses("topology"):  # it runs on what arrives
+    if not uses(traits_of(scenario.protocol.name), "topology"):  # it runs on what arrives
         return _for_protocol(first, scenario)
     is_fixed = is_fixed or nx.utils.edges_equal(first.edges, overlay.edges)
     raise _cut(first, scenario, byzantine, is_fixed)

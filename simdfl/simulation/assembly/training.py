@@ -28,7 +28,7 @@ from simdfl.plugins.registry import is_own
 from simdfl.protocols.training import Training
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
-from simdfl.scenario.applicability import overlaps, replay_steps, replays_moments
+from simdfl.scenario.applicability import overlaps, replay_steps, replays_moments, uses
 from simdfl.scenario.manifest_settings import learning_rate
 from simdfl.simulation.assembly.recipe import early_ends, with_loaders_drop_last
 
@@ -165,9 +165,9 @@ def _make_local_steps(scenario: Scenario, model: Model) -> LocalSteps | None:
     protocol, section = scenario.protocol, scenario.learning.local_steps
     traits = traits_of(protocol.name)
     dp = scenario.learning.privacy.dp
-    by_stretches = traits.uses("learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant"
+    by_stretches = uses(traits, "learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant"
     if traits.is_checked:
-        keeps_moments = traits.uses("protocol.replay_steps") and replays_moments(scenario)
+        keeps_moments = uses(traits, "protocol.replay_steps") and replays_moments(scenario)
     else:
         keeps_moments = section is not None and section.moments != "reset"
     return make_local_steps(

@@ -20,6 +20,7 @@ from simdfl.protocols.node.server import NodeClient, NodeServer
 from simdfl.protocols.node.store import ContentStore
 from simdfl.protocols.partners import Planned
 from simdfl.rng import Rng
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.inert_keys import is_routed
 from simdfl.simulation.assembly.byzantine_relays import let_peers_meddle
@@ -56,7 +57,7 @@ class NodeSetup(Setup):
         training = world.training
         extra_bytes = self._kind.extra_vectors * training.sizes.vector_bytes()
         size_bytes = training.message_bytes() + extra_bytes
-        has_chain = world.traits.uses("chain")
+        has_chain = uses(world.traits, "chain")
         blocks_s = given_profile(world.scenario.chain).answer_s() if has_chain else 0.0
         n = world.scenario.peers.count
         if world.traits.has_server:

@@ -19,7 +19,7 @@ from simdfl.errors import UserError
 from simdfl.notices import Notice
 from simdfl.protocols.node.beacon import NodeBeacon
 from simdfl.protocols.node.job import NodeJob
-from simdfl.scenario.applicability import HALF_PERCENT
+from simdfl.scenario.conflicts import HALF_PERCENT
 from simdfl.scenario.contract_terms import deadlines, threshold_percent
 from simdfl.scenario.sections import Chain
 from simdfl.simulation.assembly.chains import given_profile

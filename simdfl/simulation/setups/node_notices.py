@@ -4,10 +4,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from simdfl.notices import TIMED_OUT, Notice
-from simdfl.plugins.protocols import BEACON_KEYS, Traits
+from simdfl.plugins.protocols import Traits
 from simdfl.plugins.registry import is_own
+from simdfl.protocols.node.beacon import BEACON_KEYS
 from simdfl.protocols.node.job import NodeJob
 from simdfl.scenario import Scenario
+from simdfl.scenario.applicability import uses
 from simdfl.scenario.inert_keys import is_changed, is_routed
 from simdfl.scenario.rates import only_averages
 from simdfl.scenario.sections.learning import privacy_needs_recomputing
@@ -51,7 +53,7 @@ def _unused_settings(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterat
     for section, use in USED_THROUGH.items() if len(job.skipped) < job.steps else ():
         if section == "learning.optimiser" and only_averages(scenario):
             continue
-        if traits.uses(section) and section not in job.used and is_changed(scenario, section):
+        if uses(traits, section) and section not in job.used and is_changed(scenario, section):
             yield unused(section, use)
     for decision, use in ASKED_THROUGH.items():
         without = replace(traits, decisions=traits.decisions - ({decision} - job.used))

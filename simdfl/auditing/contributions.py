@@ -41,7 +41,7 @@ class Contributions:
         self.instead: dict[int, np.ndarray] = {}
         self._honest: dict[int, tuple[int, bytes]] = {}
         """By contributor that has cheated: the step of its last update, and the residual had it been honest."""
-        packing, most = learning.packing, len(facts.steps) * published.terms.n_peers
+        packing, most = learning.learner.packing, len(facts.steps) * published.terms.n_peers
         self._replaying = Replaying(facts, learning) if published.terms.replay_steps else None
         self._has_remainders = packing.feedback > 0 and self._replaying is None
         self._content_bytes = packing.compression.size_bytes(published.n_parameters)
@@ -179,4 +179,4 @@ class Contributions:
         content, rest = record[: self._content_bytes], record[self._content_bytes :]
         if not self._fits(step, contributor, [content, *hashes(rest)]):
             return None
-        return self._learning.packing.unpack(content)
+        return self._learning.learner.packing.unpack(content)

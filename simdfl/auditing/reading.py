@@ -13,7 +13,7 @@ import struct
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import numpy as np
 
@@ -166,16 +166,20 @@ def read_weights(folder: Path, name: str, n_parameters: int) -> np.ndarray:
     return as_vector(name, data[len(expected) :], n_parameters)
 
 
-def require_whole_state(place: str, data: bytes, optimiser: str) -> None:
+def require_whole_state(place: str, file: BinaryIO, optimiser: str) -> None:
     """Refuse the state of the optimiser of this name if it ends too early.
 
     A shipped optimiser's ends with its count of steps, which only ``sgd`` holds alone. Of any other, a cut
     between two arrays cannot be told from another state.
     """
+    size_bytes = file.seek(0, os.SEEK_END)
     at, kinds = len(STATE_MAGIC), b""
-    while at + ARRAY_HEAD.size <= len(data):
-        kind, width, length = ARRAY_HEAD.unpack_from(data, at)
+    while at + ARRAY_HEAD.size <= size_bytes:
+        file.seek(at)
+        kind, width, length = ARRAY_HEAD.unpack(file.read(ARRAY_HEAD.size))
+        if not width:  # no array has that, and a sparse file could have billions of them
+            break
         at, kinds = at + ARRAY_HEAD.size + width * length, kinds[-1:] + kind
     has_all = ":" in optimiser or (kinds.endswith(b"i") and (len(kinds) > 1 or optimiser == "sgd"))
-    if at != len(data) or not has_all:
+    if at != size_bytes or not has_all:
         raise Damaged(f"{place}: truncated, or not the state of an optimiser")

@@ -20,12 +20,10 @@ class Replaying:
         """Return the valid updates of a step as they are sent; those that they build on must be replayed."""
         continuing = [peer for peer in contributors if self._facts.posted_before(step, peer) is not None]
         before = dict.fromkeys(contributors, Carried()) | {peer: self._after[peer] for peer in continuing}
-        moments = {peer: carried.moments for peer, carried in before.items()}
-        updates = self._learning.request(state, self._facts, step, moments)
         sent = {}
-        for peer, update in updates.items():
-            sent[peer] = self._learning.send(update.value(), before[peer].residual)
-            self._after[peer] = Carried(sent[peer].residual, update.moments())
+        for peer, update in self._learning.request(state, self._facts, step, before).items():
+            encoded, self._after[peer] = self._learning.learner.finish(update, before[peer])
+            sent[peer] = self._learning.as_received(encoded)
         return sent
 
 

@@ -9,7 +9,7 @@ References
 """
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from Crypto.Hash import keccak
 
@@ -42,9 +42,19 @@ def digest_of_pieces(tag: str, *parts: Sequence[bytes | memoryview]) -> bytes:
     >>> digest_of_pieces("t", [b"a", b"b"], [b"c"]) == digest("t", b"ab", b"c")
     True
     """
+    sizes = [sum(memoryview(piece).nbytes for piece in pieces) for pieces in parts]
+    return digest_of_streams(tag, *zip(sizes, parts))
+
+
+def digest_of_streams(tag: str, *parts: tuple[int, Iterable[bytes | memoryview]]) -> bytes:
+    """Return the :func:`digest` of parts that need not fit into memory; each is its size and its pieces.
+
+    >>> digest_of_streams("t", (2, iter([b"a", b"b"]))) == digest("t", b"ab")
+    True
+    """
     state = hashlib.sha256(_frame(tag, ()))
-    for pieces in parts:
-        state.update(sum(memoryview(piece).nbytes for piece in pieces).to_bytes(8, "little"))
+    for size_bytes, pieces in parts:
+        state.update(size_bytes.to_bytes(8, "little"))
         for piece in pieces:
             state.update(piece)
     return state.digest()

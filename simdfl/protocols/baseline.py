@@ -7,9 +7,8 @@ import numpy as np
 
 from simdfl.aggregation import Rule, RuleSession, needs_root
 from simdfl.kernel.actor import Life
-from simdfl.learning.optimisation.forecast import seeding_step
+from simdfl.learning.owed import Batches
 from simdfl.learning.poison import Poison
-from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.peers.tally import UpdateTally
@@ -50,7 +49,7 @@ class BaselineJob:
     tally: UpdateTally = field(default_factory=UpdateTally, repr=False, compare=False)
     poisson_rate: float | None = None
     _samples: dict[int, list[int]] = field(default_factory=dict, repr=False, compare=False)
-    _randomness: Memo = field(default_factory=lambda: Memo(8), init=False, repr=False, compare=False)
+    _batches: Memo = field(default_factory=lambda: Memo(8), init=False, repr=False, compare=False)
 
     def contributors(self, step: int) -> Sequence[int]:
         """Return who computes an update in a step, ascending: all, or a sample without replacement."""
@@ -60,10 +59,9 @@ class BaselineJob:
             self._samples[step] = draw_cohort(self.rng, step, self.n_peers, self.n_sampled, self.poisson_rate)
         return self._samples[step]
 
-    def randomness(self, step: int) -> bytes:
-        """Return the public randomness that names a step's batches: nobody needs to trust it here."""
-        seeding = seeding_step(self.training.optimiser, step)
-        return self._randomness.get(seeding, lambda: self.rng.batch_randomness(seeding))
+    def batches(self, step: int) -> Batches:
+        """Return a step's batches. They follow from the seed, as nobody needs to trust them here."""
+        return self._batches.get(step, lambda: self.training.learner.batches(self.rng.batch_randomness, step))
 
     def session(self, aggregator: int, layers: tuple[int, ...] = ()) -> RuleSession:
         """Return one aggregator's use of the rule; every aggregator and step has randomness of its own."""
@@ -80,8 +78,7 @@ class BaselineJob:
         """
         if not needs_root(self.rule):
             return None
-        seed = batch_seed(self.randomness(step), step, self.n_peers)
-        return self.training.gradient(state, seed)
+        return self.training.gradient(state, self.batches(step).seed(self.n_peers))
 
 
 class BaselinePeer(Peer):
@@ -97,14 +94,13 @@ class BaselinePeer(Peer):
     def turn(self, step: int) -> Turn:
         """Return what a behaviour may look at."""
         everyone = range(self.job.n_peers)
-        state, randomness = self.state, self.job.randomness(step)
+        state, batches = self.state, self.job.batches(step)
 
         def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
-            seed = batch_seed(randomness, step, peer)
-            return self.job.training.gradient(state, seed, poison)
+            return self.job.training.gradient(state, batches.seed(peer), poison)
 
         def ask(peer: int, poison: Poison) -> None:
-            self.job.training.ask(state, batch_seed(randomness, step, peer), poison)
+            self.job.training.ask(state, batches.seed(peer), poison)
 
         contributors, shapes = self.job.contributors(step), self.job.training.shapes
         return Turn(
@@ -117,11 +113,11 @@ class BaselinePeer(Peer):
 
     def compute(self, step: int) -> Life:
         """COMPUTE the gradient; it is asked for early, so that it is computed together with the others'."""
-        randomness, turn = self.job.randomness(step), self.turn(step)
+        batches, turn = self.job.batches(step), self.turn(step)
         if self.job.training.gains_by_announcing:
-            self.job.training.announce(self.state, randomness, step, self.job.contributors(step))
+            self.job.training.announce(self.state, batches, self.job.contributors(step))
         elif self.job.training.engine.gains_by_threads:
-            self.job.training.anticipate(self.state, randomness, step, self.job.contributors(step))
+            self.job.training.anticipate(self.state, batches, self.job.contributors(step))
         yield from self._updates.compute(turn, self.state)
         if step + 1 < self.job.steps:
             self._updates.begin_next(turn, self.state)
@@ -129,7 +125,7 @@ class BaselinePeer(Peer):
 
     def contribution(self, step: int) -> np.ndarray:
         """Return what this peer sends as its gradient (d,), as it is: here the rule alone stands against NaN."""
-        self.job.training.release(self.state.handle, batch_seed(self.job.randomness(step), step, self.index))
+        self.job.training.release(self.state.handle, self.job.batches(step).seed(self.index))
         with np.errstate(over="ignore"):
             gradient = np.asarray(self.behaviour.gradient(self.turn(step)), dtype=np.float32)
         residual = b"" if self.job.training.restarts(step) else self._left_out

@@ -27,7 +27,7 @@ from simdfl.learning.engine.handles import GradientHandle
 from simdfl.learning.engine.lazy_steps import StepEngine, StepHandle
 from simdfl.learning.optimisation.optimisers import OptState
 from simdfl.learning.poison import Poison
-from simdfl.learning.sampling import BatchSeed, batch_seed
+from simdfl.learning.sampling import BatchSeed
 from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.events import StepFinished
@@ -77,7 +77,7 @@ class GossipJob:
 
     def batch_seed(self, step: int, peer: int) -> BatchSeed:
         """Return the public seed of a peer's batch: the one that it has in the other unverified protocols."""
-        return batch_seed(self.rng.batch_randomness(step), step, peer)
+        return self.training.learner.batches(self.rng.batch_randomness, step).seed(peer)
 
     def neighbours(self, step: int, peer: int) -> Sequence[int]:
         """Return whom an attacker takes a peer to hear: the step's draw, or its neighbours in the overlay."""

@@ -15,20 +15,19 @@ import numpy as np
 
 from simdfl.crypto.hashing import digest_of_pieces
 from simdfl.errors import UserError
-from simdfl.learning.engine.gradients import Evaluation, GradientEngine, GradientHandle
+from simdfl.learning.engine.gradients import Evaluation, GradientHandle
 from simdfl.learning.engine.hidden_state import Witness
 from simdfl.learning.engine.peer_state import Carried, History, WithMomentum
 from simdfl.learning.engine.states import shared_states
 from simdfl.learning.leakage.receiver import Receiver
-from simdfl.learning.optimisation.compression import Packing, Whole
-from simdfl.learning.optimisation.forecast import Forecasting, starting_weights
-from simdfl.learning.optimisation.optimisers import Optimiser
+from simdfl.learning.optimisation.forecast import Forecasting
+from simdfl.learning.owed import Batches, Learner, starting_weights
 from simdfl.learning.partitioning.private_shards import BatchOpening, Shards
 from simdfl.learning.poison import Poison, Records
 from simdfl.learning.portable.streams import PortableRng
 from simdfl.learning.privacy.local import LocalNoise
 from simdfl.learning.privacy.mechanism import CentralNoise
-from simdfl.learning.sampling import Batching, BatchSeed, batch_seed, stretch_seed
+from simdfl.learning.sampling import Batching, BatchSeed, stretch_seed
 from simdfl.learning.sizes import SizeModel
 from simdfl.rng import Rng
 from simdfl.support.canonical_bytes import canonical_values
@@ -58,33 +57,22 @@ class Training:
 
     Parameters
     ----------
-    params : (d,) float32 array
-        The initial parameters x^0.
+    learner : Learner
+        What defines each peer's valid update.
     shards : Shards, optional
-        Private records; they are public, if not given.
-    packing : Packing, optional
-        How updates travel; whole, if not given.
-    partition : sequence of (k_i,) int arrays, optional
-        The records on which each peer trains; those of the `shards`, else all, if not given.
+        Private records, split as the learner's partition says; they are public, if not given.
     worker_momentum : float
         Beta of the momentum that peers send in place of their gradients; 0 is none.
     """
 
-    def __init__(
-        self,
-        engine: GradientEngine,
-        optimiser: Optimiser,
-        params: np.ndarray,
-        shards: Shards | None = None,
-        packing: Packing | None = None,
-        partition: Sequence[np.ndarray] | None = None,
-        worker_momentum: float = 0.0,
-    ) -> None:
-        self.engine = engine
+    def __init__(self, learner: Learner, shards: Shards | None = None, worker_momentum: float = 0.0) -> None:
+        params, optimiser = learner.first_weights, learner.optimiser
+        self.learner = learner
+        self.engine = learner.engine
         self.shards = shards
-        self.partition = partition if shards is None else shards.indices
+        self.partition = learner.partition
         self.worker_momentum = worker_momentum
-        self.packing = packing or Packing(Whole(), 0.0, len(params))
+        self.packing = learner.packing
         self.poisons: dict[int, Poison] = {}
         """What attackers have done to their private records before they committed to them."""
         self.optimiser = optimiser
@@ -107,7 +95,7 @@ class Training:
         self.witnesses: Sequence[Witness] = ()
         """Where updates are recomputed, each step confirms that the user's optimisers hide no state."""
         self._history = History()
-        self._announced: tuple[bytes, bytes, int] | None = None
+        self._announced: tuple[bytes, Batches] | None = None
         self._handles: dict[int, GradientHandle] = {}
         self._unread: set[int] = set()
         self._updates = Memo(shared_states(len(params), 64))
@@ -143,7 +131,7 @@ class Training:
     @property
     def overlaps(self) -> bool:
         """Whether peers compute an update while those of the step before travel."""
-        return isinstance(self.optimiser, Forecasting)
+        return self.learner.overlaps
 
     def forecast(self, state: ModelState) -> np.ndarray:
         """Return the ``start`` (d,) of the state that any aggregate leads to, in a job that :attr:`overlaps`."""
@@ -205,7 +193,7 @@ class Training:
     @property
     def shows_places(self) -> bool:
         """Whether, where devices differ, others check places of a round, and not only the message about it."""
-        return self.stretches > 1 or not self.packing.is_whole
+        return self.learner.shows_places
 
     def shown_bytes(self, devices_differ: bool) -> int:
         """Return how much somebody must be shown who computes again what a peer has sent.
@@ -249,7 +237,7 @@ class Training:
     @property
     def stretches(self) -> int:
         """Into how many pieces a round is cut that are checked one by one."""
-        return 1 if self.engine.local_steps is None else self.engine.local_steps.stretches
+        return self.learner.stretches
 
     def local_step_count(self, peer: int) -> int:
         """Return how many local steps a peer makes in a round; 1 without local steps."""
@@ -267,13 +255,8 @@ class Training:
         return self.engine.request(handle, piece, poison, population).value()
 
     def _records_of(self, seed: BatchSeed) -> tuple[np.ndarray | None, Poison | None]:
-        """Return from which records a seed draws, all if None, and what their owner has done to them.
-
-        Seeds of peers that do not exist draw from all records.
-        """
-        if self.partition is None or seed.contributor >= len(self.partition):
-            return None, None
-        return self.partition[seed.contributor], self.poisons.get(seed.contributor)
+        """Return from which records a seed draws, all if None, and what their owner has done to them."""
+        return self.learner.samples_of(seed.contributor), self.poisons.get(seed.contributor)
 
     def request(
         self,
@@ -333,10 +316,9 @@ class Training:
             self.receiver.note_batch(seed.step, seed.contributor, asked.samples(), self.engine.weights(handle))
         return asked
 
-    def continued(self, state: ModelState, seed: BatchSeed, moments: Any) -> GradientHandle:
-        """Ask for the update of a batch from these moments of the local optimiser; None stands for zeros."""
-        population, poison = self._records_of(seed)
-        return self.engine.request(self._handle(state), seed, poison, population, moments)
+    def continued(self, state: ModelState, seed: BatchSeed, carried: Carried) -> GradientHandle:
+        """Ask for the valid update of a batch of public samples, which builds on what its peer has `carried`."""
+        return self.learner.request(self._handle(state), seed, carried)
 
     def sample_counts(self, peers: Iterable[int]) -> np.ndarray | None:
         """Return the number of training samples of each of these peers; None without a partition."""
@@ -383,30 +365,28 @@ class Training:
         """Whether gradients share launches, or build on a peer's former one; else unread ones are a waste."""
         return self.engine.computed_together > 1 or self.engine.keeps_moments or bool(self.worker_momentum)
 
-    def announce(self, state: ModelState, randomness: bytes, step: int, peers: Sequence[int]) -> None:
+    def announce(self, state: ModelState, batches: Batches, peers: Sequence[int]) -> None:
         """Ask for the gradients of all `peers` of a step, so that they are computed together.
 
         Batches are public and all peers hold the same state, so the first of them to start knows what the
         others will ask for. Nothing is computed before somebody reads.
         """
-        key = (state.digest, randomness, step)
+        key = (state.digest, batches)
         if self.shares_batches and self._announced != key:
             self._announced = key
-            self._handles = {
-                peer: self._request(self._handle(state), batch_seed(randomness, step, peer)) for peer in peers
-            }
+            self._handles = {peer: self._request(self._handle(state), batches.seed(peer)) for peer in peers}
 
-    def announced(self, state: ModelState, randomness: bytes, step: int) -> dict[int, np.ndarray]:
+    def announced(self, state: ModelState, batches: Batches) -> dict[int, np.ndarray]:
         """Return by peer the gradients (d,) of the latest announcement, if it was of this step."""
-        is_latest = self._announced == (state.digest, randomness, step)
+        is_latest = self._announced == (state.digest, batches)
         return {peer: handle.value() for peer, handle in self._handles.items()} if is_latest else {}
 
-    def anticipate(self, state: ModelState, randomness: bytes, step: int, peers: Sequence[int]) -> None:
+    def anticipate(self, state: ModelState, batches: Batches, peers: Sequence[int]) -> None:
         """Ask for a step's gradients for the sake of threads alone, without peers whose last one went unread."""
-        key = (state.digest, randomness, step)
+        key = (state.digest, batches)
         if self._announced != key:
             self._announced = key
-            seeds = {peer: batch_seed(randomness, step, peer) for peer in peers if peer not in self._unread}
+            seeds = {peer: batches.seed(peer) for peer in peers if peer not in self._unread}
             self._handles = {
                 peer: self._request(self._handle(state), seed, is_made=False) for peer, seed in seeds.items()
             }

@@ -3,7 +3,7 @@
 import gc
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from simpy.events import Event
 
@@ -25,6 +25,7 @@ from simdfl.protocols.training import Training
 from simdfl.protocols.verified.job import Job
 from simdfl.scenario import Scenario
 from simdfl.scenario.contract_terms import deadlines
+from simdfl.simulation.assembly.run_plan import RunPlan
 from simdfl.simulation.recording.acts import Acts
 from simdfl.simulation.recording.awaited import AwaitedTransfers
 from simdfl.simulation.recording.observer import Observer, RunStopped
@@ -65,7 +66,7 @@ class World:
     ``collect`` makes the result from a run that has ended, and from the words that say how.
     """
 
-    scenario: Scenario
+    scenario: Final[Scenario]
     env: Environment
     network: Network
     training: Training
@@ -107,6 +108,8 @@ class World:
     """What attackers and faults have done."""
     close: Callable[[], Life] | None = field(default=None, kw_only=True)
     """What the run still waits for after its peers have ended."""
+    plan: Final[RunPlan | None] = field(default=None, kw_only=True)
+    """How the ``scenario`` has come about; None in the draft from which its deadlines are chosen."""
 
     def __post_init__(self) -> None:
         self.traits = traits_of(self.scenario.protocol.name)
@@ -114,7 +117,6 @@ class World:
         """What deadlines assume of the network."""
         self.awaited = AwaitedTransfers(self.observer)
         self.network.transport.on_awaited = self.awaited.note
-        self._given = self.scenario  # which later gets the deadlines that were chosen for it
 
     @property
     def chain(self) -> Blockchain | None:
@@ -150,7 +152,8 @@ class World:
             peer.processor.report_running()
         self.network.transport.count_unfinished()
         result = self.collect(self, outcome)
-        result.summary["notices"] += unreached(self._given, result)
+        given = self.scenario if self.plan is None else self.plan.given
+        result.summary["notices"] += unreached(given, result)
         if result.completed:
             result.summary["notices"] += [notice for tell in self.late_notices for notice in tell()]
         if self.acts is not None:

@@ -90,7 +90,7 @@ def test_fedavg_is_the_mean_of_the_sampled_peers_by_their_records():
     assert len(sampled) == 3
     assert [row["peer"] for row in result.peers if row["sent_gradient_bytes"]] == sampled
     assert [row["peer"] for row in result.peers if row["received_gradient_bytes"]] == job.contributors(1)
-    gradients = [training.gradient(training.genesis, batch_seed(job.randomness(0), 0, peer)) for peer in sampled]
+    gradients = [training.gradient(training.genesis, job.batches(0).seed(peer)) for peer in sampled]
     mean = np.average(gradients, axis=0, weights=np.take(sizes, sampled))
     np.testing.assert_allclose(training.genesis.params - result.params, mean, atol=1e-6)
     assert result.simulated_s < job.wait_s

@@ -118,7 +118,7 @@ def test_runs_with_a_users_optimisers_are_audited_as_they_were_made(tmp_path, mo
     settings = {"peers": 7, "protocol.steps": 3, "beacon.group": "ideal", "learning": learning}
     settings["protocol.verification"] = "sampled"  # the terms of today's other mechanisms depend on the revision
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
-    build = import_module("simdfl.simulation.assembly.training")
+    build = import_module("simdfl.scenario.learner")
     for revision in AROUND_LIBRARIES:
         monkeypatch.setattr(manifest, "REVISION", revision)
         monkeypatch.setattr(build, "make_optimiser", partial(make_optimiser, **Rules(revision).of_optimisers))
@@ -228,7 +228,7 @@ def test_a_run_with_the_former_adam_and_a_peers_only_batch_passes_its_audit(tmp_
     losses = set()
     for revision in AROUND_RIGHT_RESULTS:
         monkeypatch.setattr(manifest, "REVISION", revision)
-        monkeypatch.setattr("simdfl.simulation.assembly.training.make_local_steps", local_steps_of(revision))
+        monkeypatch.setattr("simdfl.scenario.learner.make_local_steps", local_steps_of(revision))
         run = simdfl.simulate(settings, baselines=False)
         losses.add(run.figures["loss"])
         audit = simdfl.audit(run.save(tmp_path / revision), level=2, head=run.head)

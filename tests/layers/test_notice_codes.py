@@ -11,8 +11,6 @@ from tests.support.tiers import TESTS
 ROOT = TESTS.parent
 PASS_CODES_ON = {"simdfl/notices.py", "simdfl/protocols/node/actor.py"}
 """Modules that make notices with the codes of others."""
-FROM_TABLES = {"simdfl/simulation/assembly/training.py": {"unused_accelerator", "devices_differ"}}
-"""By module, the codes that stand in a table, and not in the call that makes their notice."""
 
 
 def code_arguments(text):
@@ -47,16 +45,14 @@ def codes_by_module():
 
 
 def test_the_list_has_exactly_the_codes_of_the_source():
-    given = {notices.OTHER}.union(*codes_by_module().values(), *FROM_TABLES.values()) - {None}
+    given = {notices.OTHER}.union(*codes_by_module().values()) - {None}
     assert given - MEANINGS.keys() == set(), "explain these in simdfl/notice_codes.py"
     assert MEANINGS.keys() - given == set(), "no notice has these any more"
 
 
 def test_no_code_is_hidden_in_a_variable():
     hiding = {module for module, codes in codes_by_module().items() if None in codes}
-    assert hiding == PASS_CODES_ON | FROM_TABLES.keys()
-    for module, codes in FROM_TABLES.items():
-        assert all(f'"{code}"' in (ROOT / module).read_text("utf-8") for code in codes)
+    assert hiding == PASS_CODES_ON
 
 
 def test_no_code_is_explained_twice():

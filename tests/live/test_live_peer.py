@@ -6,6 +6,7 @@ import pytest
 
 pytest.importorskip("msgspec")
 
+from simdfl.learning.owed import Batches
 from simdfl.live.process import PeerProcess
 from simdfl.scenario import load
 from simdfl.simulation import build
@@ -21,7 +22,7 @@ def test_it_asks_for_no_gradients_of_others(peer) -> None:
     training = peer.job.training
     requests = []
     training.engine.request = lambda *request: requests.append(request)
-    training.announce(training.genesis, b"randomness", 0, range(6))
+    training.announce(training.genesis, Batches(0, b"randomness"), range(6))
     assert not requests
 
 

@@ -1,10 +1,11 @@
 """A stored portable run whose peers carry a residual and moments is derived on any machine."""
 
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
-from simdfl.auditing.learning import Learning
+from simdfl.learning.owed import Learner
 from tests.support.audited_run import audit, found
 
 HEAD = "0f856d9618a3318398e20b56f27ba4d4644d53942269c4c40ceeb287f7b85327"
@@ -20,18 +21,18 @@ def test_its_weights_follow_from_the_replay_of_its_periods(level):
 
 @pytest.mark.extended
 def test_an_audit_compresses_each_replayed_update_once(monkeypatch):
-    counts = {"request": 0, "send": 0}
-    request, send = Learning.request, Learning.send
+    counts = Counter()
 
-    def counted_request(self, *arguments):
-        counts["request"] += len(updates := request(self, *arguments))
-        return updates
+    def count_calls(name):
+        method = getattr(Learner, name)
 
-    def counted_send(self, *arguments):
-        counts["send"] += 1
-        return send(self, *arguments)
+        def counted(self, *arguments):
+            counts[name] += 1
+            return method(self, *arguments)
 
-    monkeypatch.setattr(Learning, "request", counted_request)
-    monkeypatch.setattr(Learning, "send", counted_send)
+        monkeypatch.setattr(Learner, name, counted)
+
+    count_calls("request")
+    count_calls("encode")
     assert audit(Path(__file__).parent / "replays", 2, head=HEAD).verdict == "clean"
-    assert counts["send"] == counts["request"] > 0
+    assert counts["encode"] == counts["request"] > 0

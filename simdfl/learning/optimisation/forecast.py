@@ -50,13 +50,3 @@ class Forecasting(Optimiser):
         moved, of_rule = super().update(params, state.of_rule, gradient)
         start = self.forecast(params, state) if start is None else start
         return moved, ForecastState(start, np.array(gradient, np.float32), of_rule)
-
-
-def starting_weights(params: np.ndarray, state: OptState) -> np.ndarray:
-    """Return the weights (d,) from which a step's updates start: the forecast, or without one the parameters."""
-    return state.start if isinstance(state, ForecastState) else params
-
-
-def seeding_step(optimiser: Optimiser, step: int) -> int:
-    """Return the step whose randomness seeds the batches of this one; it must be known when the update begins."""
-    return max(0, step - 1) if isinstance(optimiser, Forecasting) else step

@@ -6,8 +6,8 @@ import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.learning.optimisation.compression import bounded
+from simdfl.learning.owed import Batches
 from simdfl.learning.poison import Poison
-from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.btard.broadcast import Speaker
 from simdfl.protocols.parts import (
@@ -30,7 +30,7 @@ class StepRecord:
 
     step: int
     state: ModelState
-    randomness: bytes
+    batches: Batches
     owners: list[int]
     targets: dict[int, int]
     contributors: list[int]
@@ -51,13 +51,13 @@ class Participant(Speaker):
 
     def turn(self, record: StepRecord) -> Turn:
         """Return what a behaviour may look at when it decides something in this step."""
-        training, state, randomness = self.job.training, record.state, record.randomness
+        training, state, batches = self.job.training, record.state, record.batches
 
         def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
-            return training.gradient(state, batch_seed(randomness, record.step, peer), poison)
+            return training.gradient(state, batches.seed(peer), poison)
 
         def ask(peer: int, poison: Poison) -> None:
-            training.ask(state, batch_seed(randomness, record.step, peer), poison)
+            training.ask(state, batches.seed(peer), poison)
 
         return Turn(
             record.step,
@@ -66,7 +66,7 @@ class Participant(Speaker):
             record.contributors,
             gradient_of,
             ask=ask,
-            weights=state.params,
+            weights=state.start,
             shapes=training.shapes,
         )
 
@@ -81,7 +81,7 @@ class Participant(Speaker):
 
     def right_commitment(self, record: StepRecord, peer: int) -> Commitment:
         """Return the commitment to a peer's honest gradient in a step."""
-        seed = batch_seed(record.randomness, record.step, peer)
+        seed = record.batches.seed(peer)
         gradient, _ = self.job.training.packing.pass_on(self.job.training.gradient(record.state, seed))
         return self.job.math.commitment((record.state.digest, seed), gradient, len(record.owners))
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from simdfl.aggregation import GossipRule, Rule
-from simdfl.learning.sampling import BatchSeed, batch_seed
+from simdfl.learning.sampling import BatchSeed
 from simdfl.limits import check_memory
 from simdfl.notices import notify
 from simdfl.plugins.protocols import Traits
@@ -125,7 +125,8 @@ class NodeJob:
         `repeat` counts the peer's earlier updates in this step.
         """
         labels = (batch, repeat) if repeat else (batch,) if batch else ()
-        return batch_seed(self.rng.batch_randomness(step, *labels), step, peer)
+        batches = self.training.learner.batches(lambda seeding: self.rng.batch_randomness(seeding, *labels), step)
+        return batches.seed(peer)
 
     def allow(self, wait_s: float) -> float:
         """Return a duration that a node has chosen, and keep the run from taking it for a deadlock.

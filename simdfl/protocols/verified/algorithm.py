@@ -228,7 +228,7 @@ class VerifiedPeer(Member):
         if self.newest_step > record.step or not (is_at_work or is_candidate) or not self.has_data(self.index):
             return
         turn, run = self.turn(record), self.job.terms.run
-        self.job.training.announce(record.state, record.batch_randomness, record.step, turn.contributors)
+        self.job.training.announce(record.state, record.batches, turn.contributors)
         yield from self.computing.finish(turn, record)
         gradient = self.own_gradients[record.step] = self.choice.gradient(record)
         if self.job.terms.sum_s:

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 import numpy as np
 
 from simdfl.learning.poison import Poison
-from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import ForesightSource, Turn
 from simdfl.protocols.verified.job import Job, StepRecord
 
@@ -26,8 +25,7 @@ def make_turn(
         return job.gradient(record, peer, device, poison)
 
     def ask(peer: int, poison: Poison) -> None:
-        seed = batch_seed(record.batch_randomness, record.step, peer)
-        job.training.ask(record.state, seed, poison)
+        job.training.ask(record.state, record.batches.seed(peer), poison)
 
     roster = tuple(record.at_work)
     return Turn(

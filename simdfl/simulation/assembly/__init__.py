@@ -1,5 +1,6 @@
 """Builds the parts that all protocols share, each from its section of the scenario.
 
+* ``run_plan``: the scenario with what data, links and devices add; it does not change afterwards
 * ``training``: data, model, optimisers and compression (``learning``)
 * ``recipe``: which optimiser steps at which rates, as the run shows it
 * ``roles``: who attacks, fails, joins late or leaves (``adversaries``, ``faults``, ``membership``)

@@ -37,15 +37,15 @@ def name_peers(scenario: Scenario, overlay: nx.Graph, dataset: Dataset) -> list[
     return names
 
 
-def with_users_at_their_peers(scenario: Scenario, dataset: Dataset, names: Sequence[str]) -> Scenario:
-    """Return the scenario in which each user's records are on the peer of that name; itself if they are already.
+def users_at_their_peers(scenario: Scenario, dataset: Dataset, names: Sequence[str]) -> PartitionConfig | None:
+    """Return the partition that puts each user's records on the peer of that name; None if none is needed.
 
     The order becomes a parameter of the partition, so that the manifest tells an auditor, who has no graph.
     """
     users, learning = _users(scenario, dataset), scenario.learning
     chosen = learning.partition or PartitionConfig(name="users")
     if not users or "order" in chosen.params or _are_numbers(users, 0) or _are_numbers(names, 0):
-        return scenario
+        return None
     numbers = {user: number for number, user in enumerate(users)}
     order = [numbers[name] if name in numbers else site_named(name, users) for name in names]
     if None in order or len(set(order)) < len(order):
@@ -55,12 +55,10 @@ def with_users_at_their_peers(scenario: Scenario, dataset: Dataset, names: Seque
             "users_in_order",
             "learning.dataset",
         )
-        return scenario
+        return None
     if order == list(range(len(order))):
-        return scenario
-    return scenario.with_value(
-        "learning.partition", chosen.with_value("params", {**chosen.params, "order": order})
-    )
+        return None
+    return chosen.with_value("params", {**chosen.params, "order": order})
 
 
 def _are_numbers(names: Sequence[str], *firsts: int) -> bool:

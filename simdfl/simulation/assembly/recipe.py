@@ -15,6 +15,7 @@ from simdfl.notices import Notice
 from simdfl.plugins.protocols import traits_of
 from simdfl.scenario import Scenario
 from simdfl.scenario.rates import LOCAL, optimisers_of
+from simdfl.scenario.sections import Learning
 from simdfl.support.trees import value_at
 
 MOST_RATES = 200
@@ -26,15 +27,15 @@ LOW_SHARE = 0.11
 """It also does if the rate rests at a tenth of its peak, or less, from the run's first quarter on."""
 
 
-def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
-    """Return the scenario with its loaders' batch size and ``drop_last`` written out, where it states none.
+def with_batches_of_loaders(learning: Learning, data: Dataset) -> Learning:
+    """Return the section with its loaders' batch size and ``drop_last`` written out, where it states none.
 
     Raises
     ------
     UserError
         If the loaders' batch sizes differ, or their ``drop_last``.
     """
-    learning, rounds = scenario.learning, scenario.learning.local_steps
+    rounds = learning.local_steps
     changes: dict[str, Any] = {}
     if "batch_size" not in learning.model_fields_set and data.batch_sizes - {learning.batch_size}:
         if len(data.batch_sizes) > 1:
@@ -50,7 +51,7 @@ def with_loaders_drop_last(scenario: Scenario, data: Dataset) -> Scenario:
                 "all peers follow one recipe; set it to true or false"
             )
         changes["local_steps"] = rounds.model_copy(update={"drop_last": True})
-    return scenario.model_copy(update={"learning": learning.model_copy(update=changes)}) if changes else scenario
+    return learning.model_copy(update=changes)
 
 
 def early_ends(scenario: Scenario) -> Iterator[Notice]:

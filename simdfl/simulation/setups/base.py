@@ -21,8 +21,15 @@ class Setup(ABC):
     traits: ClassVar[Traits]
 
     def needs(self, world: World) -> dict[str, Need]:
-        """Return how long each wait must be at least, by its key in the section ``contracts``."""
+        """Return how long each wait must be at least, by its key in the section ``contracts``.
+
+        Here and in :meth:`other_times`, `world` is a draft: it has no peers, and only the stated deadlines.
+        """
         return {"reveal_s": need_to_send(world)}
+
+    def other_times(self, world: World, seats: list[Seat]) -> dict[str, int]:
+        """Return the protocol's choice for the keys of ``contracts`` that are no deadlines."""
+        return {}
 
     @abstractmethod
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:

@@ -109,7 +109,7 @@ def test_the_model_is_that_of_a_plain_loop(monkeypatch, cached_weights, cohort):
         return optax.softmax_cross_entropy_with_integer_labels(model.apply(weights, x), y).mean()
 
     def train(weights, step, client):
-        drawn = batch_indices(batch_seed(job.randomness(step), step, client), len(shards[client]), 10)
+        drawn = batch_indices(job.batches(step).seed(client), len(shards[client]), 10)
         for batch in shards[client][drawn].reshape(2, 5):
             weights = weights - 0.02 * np.asarray(gradient(weights, data.x_train[batch], data.y_train[batch]))
         return weights

@@ -1,5 +1,6 @@
 """A file of a run or a sweep that is cut short gets one sentence: no traceback, and no violation."""
 
+import io
 import shutil
 from contextlib import suppress
 
@@ -32,10 +33,10 @@ def cuts(file, places=4):
 def test_every_cut_of_a_shipped_optimisers_state_is_damage(name):
     optimiser = make_optimiser(name, {}, 0.1)
     state = optimiser.state_bytes(optimiser.init(np.ones(3, np.float32)))
-    require_whole_state("it", state, name)
+    require_whole_state("it", io.BytesIO(state), name)
     for end in range(len(state)):
         with pytest.raises(Damaged):
-            require_whole_state("it", state[:end], name)
+            require_whole_state("it", io.BytesIO(state[:end]), name)
 
 
 @pytest.mark.extended

@@ -12,7 +12,6 @@ from typing import Any
 from contracts_model import Finding
 from contracts_model.draw import canary_output, is_canary
 from simdfl.kernel.actor import Life
-from simdfl.learning.sampling import batch_seed
 from simdfl.parameters import (
     ACCUSATION_MARGIN,
     ACQUITTAL_MARGIN,
@@ -186,7 +185,7 @@ class Checks:
         With a `canary_seed`, the segment is that of the canary.
         """
         job, me, number = self._peer.job, self._peer.index, self._evidence.drawn_stretch_of(record.step, suspect)
-        seed = batch_seed(record.batch_randomness, record.step, suspect, canary_seed)
+        seed = record.batches.seed(suspect, canary_seed)
         steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
         return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
 

@@ -16,7 +16,7 @@ from contracts_model.draw import canary_output
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partitioning.private_shards import BatchOpening
-from simdfl.learning.sampling import batch_seed, stretch_seed
+from simdfl.learning.sampling import stretch_seed
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.shares import SHOWING_SLOWDOWN
 from simdfl.protocols.training import Training
@@ -156,8 +156,7 @@ class Evidence:
 
     def _checked_seed(self, step: int, suspect: int) -> bytes:
         """Return the seed of the batches under check: those of the sampled segment."""
-        peer = self._peer
-        seed = batch_seed(peer.history.randomness[step], step, suspect)
+        seed = self._peer.batches(step).seed(suspect)
         return stretch_seed(seed, self.drawn_stretch_of(step, suspect))
 
     # ---- rate-limited downloads

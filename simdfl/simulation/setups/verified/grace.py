@@ -7,7 +7,6 @@ from math import ceil
 from simdfl.parameters import CALL_BLOCKS, LAG_MARGIN, SPARE_S
 from simdfl.peers.peer import Seat
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
-from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import has_grace
 from simdfl.scenario.contract_terms import count_checkers, is_partitioned
 from simdfl.simulation.setups.verified.chains import chain_profile
@@ -15,18 +14,16 @@ from simdfl.simulation.setups.verified.deadlines import binding_s, planned_byzan
 from simdfl.simulation.world import World
 
 
-def with_grace_times(world: World, seats: Sequence[Seat]) -> Scenario:
-    """Return a run's scenario with ``contracts.least_grace_s`` and ``contracts.work_s``, if it has a grace."""
-    scenario = world.scenario
-    if not has_grace(scenario):
-        return scenario
-    contracts = scenario.contracts
-    chosen = {
+def grace_times(world: World, seats: Sequence[Seat]) -> dict[str, int]:
+    """Return ``least_grace_s`` and ``work_s`` of the section ``contracts``, if the job has a grace."""
+    if not has_grace(world.scenario):
+        return {}
+    contracts = world.scenario.contracts
+    return {
         "least_grace_s": contracts.least_grace_s
         or ceil(_least_grace_s(world) + LAG_MARGIN * _lag_s(world, seats)),
         "work_s": contracts.work_s or ceil(_work_s(world, seats)),
     }
-    return scenario.model_copy(update={"contracts": contracts.model_copy(update=chosen)})
 
 
 def _least_grace_s(world: World) -> float:

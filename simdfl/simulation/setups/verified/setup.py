@@ -24,7 +24,7 @@ from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.verified.assurance import make_arithmetic
 from simdfl.simulation.setups.verified.chains import chain_profile, fund_rewards, make_chains
 from simdfl.simulation.setups.verified.deadlines import needs_of
-from simdfl.simulation.setups.verified.grace import with_grace_times
+from simdfl.simulation.setups.verified.grace import grace_times
 from simdfl.simulation.setups.verified.honest_replay import HonestReplay
 from simdfl.simulation.setups.verified.manifest import (
     deploy,
@@ -47,9 +47,13 @@ class Verified(Setup):
         """Return what each phase and a dispute need."""
         return needs_of(world)
 
+    def other_times(self, world: World, seats: list[Seat]) -> dict[str, int]:
+        """Return the times of the grace."""
+        return grace_times(world, seats)
+
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add contracts, chain and peers; aggregates and sharings of an earlier process are read back."""
-        scenario = world.scenario = with_grace_times(world, seats)
+        scenario = world.scenario
         scheme = job_beacon(scenario)
         if isinstance(scheme, BeaconScheme):
             scheme.store = store

@@ -13,7 +13,7 @@ from contracts_model.court import Kind
 from simdfl.chain.rollback import ExactRollbacks
 from simdfl.errors import UserError
 from simdfl.execution.checkpoints import Checkpoints
-from simdfl.learning.sampling import batch_seed
+from simdfl.learning.engine.peer_state import Carried
 from simdfl.live.scope import check_scenario
 from simdfl.notices import as_notice
 from simdfl.peers.behaviour import Byzantine
@@ -147,9 +147,7 @@ class ForgedMoments(Byzantine):
         training, record = self.world.training, self.world.peers[turn.peer].records[turn.step]
         moments = training.carried_into(turn.step, turn.peer).moments
         forged = moments._replace(mean=jax.tree.map(lambda mean: 10 * mean, moments.mean))
-        return training.continued(
-            record.state, batch_seed(record.randomness, turn.step, turn.peer), forged
-        ).value()
+        return training.continued(record.state, record.batches.seed(turn.peer), Carried(moments=forged)).value()
 
 
 ATTACKS = {

@@ -7,6 +7,7 @@ from functools import partial
 import pytest
 
 from contracts_model.court import Kind
+from simdfl.learning.owed import Batches
 from simdfl.network import Message, Traffic
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.requests import Requests
@@ -137,7 +138,9 @@ def test_a_rare_state_sync_request_overtakes_frequent_requesters(monkeypatch: py
     """It is answered at once, without waiting for the pause that follows a response to one of those."""
     world = build_small()
     answered, giver = note_answers(world, monkeypatch), world.peers[0]
-    giver.records.update({step: StepRecord(step, giver.state, b"", []) for step in range(600)})
+    giver.records.update(
+        {step: StepRecord(step, giver.state, b"", Batches(step, b""), []) for step in range(600)}
+    )
     answer_s, were_prompt = giver.membership._answer_s(), []
     for step in range(600):
         for asker in (1, 2, 3, *[4] * (step % 50 == 25)):
@@ -157,7 +160,7 @@ def test_final_weights_are_served_promptly_after_a_recent_state_sync(
     """
     world = build_small(f"protocol.steps={last}")
     answered, giver = note_answers(world, monkeypatch), world.peers[0]
-    giver.records.update({step: StepRecord(step, giver.state, b"", []) for step in range(3)})
+    giver.records.update({step: StepRecord(step, giver.state, b"", Batches(step, b""), []) for step in range(3)})
     giver.membership._serve(0, 1, None)
     world.env.run(until=2 * giver.membership._answer_s())
     giver.membership._serve(1, 1, None)  # this one begins a pause of the queue for those that ask often

@@ -13,6 +13,7 @@ from contracts_model import Phase
 from contracts_model.formats import read_mask, remainder_hash
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
+from simdfl.learning.owed import Batches
 from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine
@@ -109,7 +110,7 @@ def test_a_peer_keeps_its_last_residual_through_a_long_suspension():
     for step in (1, 2):
         peer.history.roots[step][peer.index], peer.history.at_work[step] = bytes(32), [peer.index]
         peer.left_out[step] = LeftOut(b"", ())
-    peer.keep(StepRecord(3 * peer.job.terms.window, peer.state, bytes(32), []))
+    peer.keep(StepRecord(3 * peer.job.terms.window, peer.state, bytes(32), Batches(0, bytes(32)), []))
     assert set(peer.left_out) == {2}
 
 
@@ -291,7 +292,7 @@ def test_the_initial_weights_still_yield_gradients_after_300_checkpoints_have_pa
     training = build_small(*ROUNDS).training
     for place in range(300):
         training.engine.put(training.genesis.params + np.float32(1 + place))
-    training.announce(training.genesis, bytes(32), 0, [0])
+    training.announce(training.genesis, Batches(0, bytes(32)), [0])
     assert training.gradient(training.genesis, batch_seed(bytes(32), 0, 0)).any()
 
 

@@ -15,6 +15,7 @@ import pytest
 
 from simdfl.crypto.beacon import BeaconScheme
 from simdfl.crypto.signatures import Keypair, recover
+from simdfl.learning.owed import Batches
 from simdfl.learning.poison import Relabel
 from simdfl.network import Traffic
 from simdfl.protocols.verified.job import Job, StepRecord
@@ -70,7 +71,7 @@ def direction(job: Job, number: int) -> np.ndarray:
 
 def test_the_cache_of_expected_updates_is_keyed_by_every_input() -> None:
     def owed(job: Job, moved, randomness, step, peer, device, left_out, lot) -> bytes:
-        record = StepRecord(step, state_after(job, moved), randomness, [])
+        record = StepRecord(step, state_after(job, moved), randomness, Batches(step, randomness), [])
         return b"".join(job.owed(record, peer, device, job.pack(direction(job, left_out))[1], lot)[0].parts)
 
     inputs = {"moved": (0.0, 0.1), "randomness": (bytes(32), b"r" * 32), "step": (3, 4), "peer": (1, 2)}
@@ -82,7 +83,7 @@ def test_the_cache_of_expected_updates_is_keyed_by_every_input() -> None:
 @pytest.mark.parametrize("how", [(DEVICES_DIFFER,), STRETCHES], ids=["a gradient", "a round"])
 def test_the_cache_of_device_specific_gradients_is_keyed_by_every_input(how: tuple[str, ...]) -> None:
     def computed(job: Job, moved, randomness, step, peer, device, lot) -> bytes:
-        record = StepRecord(step, state_after(job, moved), randomness, [])
+        record = StepRecord(step, state_after(job, moved), randomness, Batches(step, randomness), [])
         return job.gradient(record, peer, device, lot=lot).tobytes()
 
     inputs = {"moved": (0.0, 0.1), "randomness": (bytes(32), b"r" * 32), "step": (3, 4), "peer": (1, 2)}
@@ -231,7 +232,7 @@ def test_a_poison_with_an_empty_repr_does_not_share_a_cache_entry_with_the_hones
             return ""
 
     job = build_small(DEVICES_DIFFER).job
-    record = StepRecord(3, job.training.genesis, bytes(32), [])
+    record = StepRecord(3, job.training.genesis, bytes(32), Batches(3, bytes(32)), [])
     poisoned = job.gradient(record, 1, 1, Nameless(tuple(range(9, -1, -1))))
     assert not np.array_equal(job.gradient(record, 1, 1), poisoned)
 

@@ -1,0 +1,40 @@
+"""The plan of a run: its scenario, with the values that only data, links and devices can supply.
+
+::
+
+    loaded scenario --+-- data, first update ------> learning ---+
+                      |                                          +--> RunPlan --> World
+                      +-- links, devices, learning -> contracts -+
+
+Each of the two sections is decided once. Peers, contracts, manifest and results see only the finished plan.
+"""
+
+from dataclasses import dataclass
+from functools import cached_property
+
+from simdfl.scenario import Scenario
+from simdfl.scenario.sections import Contracts, Learning
+
+
+@dataclass(frozen=True)
+class RunPlan:
+    """What a run will do.
+
+    Parameters
+    ----------
+    given : Scenario
+        As it was loaded; notices about what the user has stated refer to it.
+    learning : Learning
+        With the loaders' batches, the order of the data's users, and the scale of ``float16``.
+    contracts : Contracts
+        With the deadlines and the times of the grace.
+    """
+
+    given: Scenario
+    learning: Learning
+    contracts: Contracts
+
+    @cached_property
+    def scenario(self) -> Scenario:
+        """All settings of the run."""
+        return self.given.model_copy(update={"learning": self.learning, "contracts": self.contracts})

@@ -19,19 +19,23 @@ COMPILE := PYTHONWARNINGS=ignore $(BIN)/python -m compileall -qq -j 0 -x 'site-p
 OPTIONS :=
 PYTEST := $(BIN)/python -m pytest $(OPTIONS)
 RESUME := --passed=build/release-check.txt
+COMMIT = $(shell git rev-parse HEAD)
 
-# Live peers keep real deadlines, so their tests run alone. They come first, as a share's time may not suffice for
-# all. Status 5 means that a share has none of them.
-define slow_tier
-	$(PYTEST) -m slow tests/live $(1) || test $$? = 5
-	$(PYTEST) -n 2 -m "slow and not real and not extended" --ignore=tests/live $(1)
+# Status 5 means that pytest has found no test, as it may in a part of a tier.
+OR_NONE := || test $$? = 5
+
+# Live peers keep real deadlines, so their tests run alone.
+define all_tiers
+	$(PYTEST) -n 2 -m "quick or extended" $(1) $(OR_NONE)
+	$(PYTEST) -m "slow and not extended" tests/live $(1) $(OR_NONE)
+	$(PYTEST) -n 2 -m "slow and not real and not extended" --ignore=tests/live $(1) $(OR_NONE)
 endef
 
 # Python keeps what it has compiled, also where the environment, as in many containers, says that it should not:
 # reading all tests takes half as long then.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: demo test extended attacks slow slow-share outside gpu-compiler release-check compare machines real live lint bench docs diagrams constraints clean
+.PHONY: demo test extended attacks slow affected releases share live-share outside gpu-compiler release-check compare machines real live lint bench docs diagrams constraints clean
 
 # The stamps make both targets idempotent: nothing is installed twice unless the requirements change.
 $(VENV)/.installed: .python-version pyproject.toml constraints.txt
@@ -103,10 +107,24 @@ slow: $(VENV)/.installed-dev $(VENV)/.installed-torch
 	$(BIN)/python -m pytest -m slow tests/live
 	$(MAKE) docs
 
-# The part of the slow tier that the commit chooses. The other machines install untested versions: not here.
-# CI runs all of test_live_job.py on the result of `make live`.
-slow-share: $(VENV)/.installed-dev $(VENV)/.installed-torch
-	$(call slow_tier,--share=$$(git rev-parse HEAD) --ignore=tests/machines --ignore=tests/live/test_live_job.py)
+# The tests of all tiers that the changes since a commit can affect, uncommitted ones too: make affected WITH=main
+affected: $(VENV)/.installed-dev $(VENV)/.installed-torch
+	mkdir -p build
+	$(BIN)/python -m tests.support.affected $(or $(WITH),main) > build/affected.txt
+	$(call all_tiers,--files=build/affected.txt)
+
+# What `make test` leaves of the tests of stored releases.
+releases: $(VENV)/.installed-dev
+	$(PYTEST) -n 2 -m "not quick" tests/releases
+
+# The part of the longer tiers that the commit chooses. The other machines install untested versions: not here.
+share: $(VENV)/.installed-dev $(VENV)/.installed-torch
+	$(PYTEST) -n 2 -m "extended or (slow and not real)" --share=$(COMMIT) --rotate=$(COMMIT) \
+		--ignore=tests/live --ignore=tests/machines --ignore=tests/releases $(OR_NONE)
+
+# The same of the live tests. CI runs all of test_live_job.py on the result of `make live`.
+live-share: $(VENV)/.installed-dev
+	$(PYTEST) -m "extended or slow" --share=$(COMMIT) tests/live --ignore=tests/live/test_live_job.py $(OR_NONE)
 
 # The comparisons with outside libraries, in an environment of their own. A library that is missing fails them.
 outside:
@@ -119,15 +137,15 @@ gpu-compiler:
 	$(MAKE) VENV=build/compiler build/compiler/.installed-torch build/compiler/.installed-compiler
 	env -u JAX_PLATFORMS -u XLA_FLAGS build/compiler/bin/python -m pytest $(OPTIONS) -m slow --no-skips tests/compiler
 
-# What CI rotates or leaves out, and the manual. Started again, it skips the tests that have passed on the same code.
+# Everything but `make real`. Started again, it skips the tests that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs $(VENV)/.installed-torch
 	.ci/provide chromium
 	.ci/provide firefox
 	$(BIN)/python -m simdfl.live.requirements
+	$(MAKE) lint live
 	$(MAKE) outside OPTIONS="$(OPTIONS) $(RESUME)"
 	$(MAKE) gpu-compiler OPTIONS="$(OPTIONS) $(RESUME)"
-	$(PYTEST) -n 2 -m extended $(RESUME) tests/scenario/test_scenario_every_key.py
-	$(call slow_tier,$(RESUME))
+	$(call all_tiers,$(RESUME))
 	$(MAKE) docs
 
 # The results of this working tree against those of a commit, both computed here: make compare WITH=main

@@ -1,19 +1,22 @@
 """Options of pytest that run a long tier in parts, and say where its time goes. ``pytest --help`` lists them."""
 
 import hashlib
+import math
 import re
 import sys
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from functools import cache
 from importlib.metadata import distributions
 from pathlib import Path
 
 import pytest
 
-SHARES = 16
-MOST_CASES = 4
-"""Of one test in one share. Some tests have hundreds of seeds, which would use up the share's time."""
+SHARES = 4
+"""A share has one in so many files, which is more than continuous integration has time for."""
+MOST_SLOW = 2
+"""Slow tests of one file in a share. Some files have hundreds, which would use up the share's time."""
+TIME_IS_UP = "the time for these tests is used up"
 IMPORT = re.compile(rb"^ *(?:from|import) [^(\n]*(?:\([^)]*)?", re.MULTILINE)
 SOURCES = (
     *("simdfl", "adversaries", "topologies", "contracts_model", "scenarios"),
@@ -22,11 +25,12 @@ SOURCES = (
 
 
 def pytest_addoption(parser):
-    parser.addoption("--share", metavar="COMMIT", help=f"run one of {SHARES} shares, chosen by this text")
+    parser.addoption("--share", metavar="COMMIT", help=f"run one file in {SHARES}, chosen by this text")
+    parser.addoption("--files", metavar="LIST", type=Path, help="collect only the files that LIST names")
     parser.addoption("--rotate", metavar="COMMIT", help="try each scenario key in a few protocols, not in all")
     parser.addoption("--no-skips", action="store_true", help="fail the tests that would skip")
     parser.addoption("--slowest-files", metavar="N", type=int, help="print the N files that have taken longest")
-    parser.addoption("--until", metavar="UNIX_TIME", type=float, help="skip the tests that would begin later")
+    parser.addoption("--until", metavar="UNIX_TIME", type=float, help="skip the tests that do not end by then")
     parser.addoption(
         "--passed", metavar="FILE", type=Path, help="note passed tests here, and leave out noted ones"
     )
@@ -35,6 +39,12 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     if config.getoption("passed"):
         config.pluginmanager.register(Progress(config))
+    if commit := config.getoption("share"):
+        config.pluginmanager.register(OnlyFiles(lambda file: is_in_share(file, commit)))
+    if listing := config.getoption("files"):
+        config.pluginmanager.register(OnlyFiles(set(listing.read_text("utf-8").splitlines()).__contains__))
+    if (until_s := config.getoption("until")) is not None:
+        config.pluginmanager.register(Deadline(until_s))
     if config.getoption("no_skips"):
         config.pluginmanager.register(NoSkips())
     if count := config.getoption("slowest_files"):
@@ -45,14 +55,13 @@ def pytest_configure(config):
 def pytest_collection_modifyitems(config, items):
     if commit := config.getoption("share"):
         by_name = {item.nodeid: item for item in items}
-        keep(config, items, [by_name[name] for name in share_of(list(by_name), commit)])
+        slow = {item.nodeid for item in items if is_slow(item)}
+        keep(config, items, [by_name[name] for name in share_of(list(by_name), slow, commit)])
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_setup(item):
-    until_s = item.config.getoption("until")
-    if until_s is not None and time.time() > until_s:
-        pytest.skip("the time for these tests is used up")
+def is_slow(item):
+    """Return whether a test is in the slow tier; one that the table moves out of it keeps its mark."""
+    return bool(item.get_closest_marker("slow")) and not item.get_closest_marker("extended")
 
 
 def number_of(text):
@@ -64,18 +73,23 @@ def shuffled(names, commit):
     return sorted(names, key=lambda name: number_of(f"{commit} {name}"))
 
 
-def share_of(tests, commit):
-    """Return the names of the tests in a commit's share, shuffled, so that no folder always comes too late.
+def is_in_share(file, commit):
+    return number_of(f"share {commit} {file}") % SHARES == 0
 
-    It takes every `SHARES`-th test, so that each share has its part of the long ones, which are neighbours.
+
+def share_of(tests, slow, commit):
+    """Return the names of the tests that a commit runs of its files, and in their order.
+
+    The files are shuffled, so that no folder always comes too late. The tests of one file stay together, as they
+    share runs and compiled programs.
     """
-    drawn = tests[number_of(commit) % SHARES :: SHARES]
-    cases, share = Counter(), []
-    for name in shuffled(drawn, commit):
-        function = name.partition("[")[0]
-        cases[function] += 1
-        if cases[function] <= MOST_CASES:
-            share.append(name)
+    by_file = defaultdict(list)
+    for name in tests:
+        by_file[name.partition("::")[0]].append(name)
+    share = []
+    for file in shuffled(by_file, commit):
+        share += [name for name in by_file[file] if name not in slow]
+        share += shuffled(slow.intersection(by_file[file]), commit)[:MOST_SLOW]
     return share
 
 
@@ -105,6 +119,45 @@ def shared_state(root):
     ]
     libraries = sorted({f"{found.name} {found.version}" for found in distributions()})
     return digest([*map(str.encode, [sys.version, *libraries]), *shared])
+
+
+class OnlyFiles:
+    """Leaves files out before they are imported, which takes a minute for all of them."""
+
+    def __init__(self, is_wanted):
+        self.is_wanted = is_wanted
+
+    def pytest_ignore_collect(self, collection_path, config):
+        if collection_path.is_dir() or self.is_wanted(collection_path.relative_to(config.rootpath).as_posix()):
+            return None  # another rule may still leave it out
+        return True
+
+
+class Deadline:
+    """Ends a session in time: later tests skip, and one that is running is interrupted, and skips too."""
+
+    def __init__(self, until_s):
+        self.until_s = until_s
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_protocol(self, item):
+        left_s = self.until_s - time.time()
+        if 0 < left_s < float(item.config.getini("timeout") or math.inf):
+            item.add_marker(pytest.mark.timeout(left_s), append=False)
+        return (yield)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self):
+        if time.time() > self.until_s:
+            pytest.skip(TIME_IS_UP)
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(self, item, call):
+        report = yield
+        # The interruption may arrive as any error, as the test's own handlers see it first.
+        if report.failed and call.stop >= self.until_s:
+            report.outcome, report.longrepr = "skipped", (str(item.path), 0, f"interrupted, as {TIME_IS_UP}")
+        return report
 
 
 class NoSkips:

@@ -18,6 +18,7 @@ from simdfl.learning.model import Model
 from simdfl.learning.pretrained.checkpoints import read_tensors
 from simdfl.learning.pretrained.hub import WEIGHTS, library
 from simdfl.learning.pretrained.lora import Lora
+from simdfl.scenario.sections.learning import Learning
 
 ADAPTER, ADAPTER_CONFIG = "adapter_model.safetensors", "adapter_config.json"
 CARD, STATEMENT = "README.md", "statement.intoto.json"
@@ -42,7 +43,7 @@ class Exported:
         return [WEIGHTS] if self.adapter_config is None else [ADAPTER, ADAPTER_CONFIG]
 
 
-def exported(section: Any, model: Model, data: Dataset, weights: np.ndarray) -> Exported:
+def exported(section: Learning, model: Model, data: Dataset, weights: np.ndarray) -> Exported:
     """Return what an export holds of weights (d,); `section` are the settings ``learning`` as declared."""
     params = section.model.params
     config = model.peft_config(params["base"], params.get("revision")) if isinstance(model, Lora) else None

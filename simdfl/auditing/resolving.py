@@ -22,12 +22,15 @@ from simdfl.inputs.named_files import data_folder, with_copies
 from simdfl.learning.modules.making import framework_of
 from simdfl.learning.own_sources import Keys, own_names
 from simdfl.learning.pretrained.hub import BASES, COMMIT, Repository
+from simdfl.scenario.sections.learning import Learning
 
 PLAIN_TEXT = {"dataset": tuple(READERS), "partition": ("column",)}
 """Names whose parameters are prompts and column names: a colon in them names no code."""
 
 
-def with_provided(section: Any, folder: Path, provided: Provided, hashes: Mapping[str, str] | None) -> Any:
+def with_provided(
+    section: Learning, folder: Path, provided: Provided, hashes: Mapping[str, str] | None
+) -> Learning:
     """Return the settings ``learning`` with what the auditor has in place of what they name.
 
     Parameters

@@ -1,12 +1,14 @@
 """Settings that weaken a run's guarantees: what a certificate signs about them, and what is printed."""
 
 from collections.abc import Iterable
+from fractions import Fraction
 
 from contracts_model.incentives import MINUTE_WEI, derive_deposit
 from simdfl.auditing.inspection import Outcome
 from simdfl.crypto.beacon import COMMIT_SCHEMES
 from simdfl.data.readers import READERS
 from simdfl.scenario.conflicts import can_convict
+from simdfl.scenario.sections import Contracts
 
 THIRD_PERCENT = 33
 LARGEST_RADIUS = 100
@@ -102,7 +104,7 @@ def limits_of(outcome: Outcome) -> list[str]:
         "tolerance": protocol.arithmetic.name == "tolerant",
         "private": outcome.settings.learning.privacy.data == "private",
         "clipping": protocol.clip_radius > min(LARGEST_RADIUS, LONGEST_STEP / rate if rate else LARGEST_RADIUS),
-        "deposits": contracts.deposit_wei < max(1, _least_deposit(outcome)),
+        "deposits": contracts.deposit_wei < max(1, _least_deposit(contracts, outcome.least_chance)),
         "planted": protocol.canary_permille > 0,
         "contribution": contracts.contribution,
         "data": dataset.name in READERS
@@ -116,9 +118,8 @@ def limits_of(outcome: Outcome) -> list[str]:
     return [LIMITS[name] for name, holds in is_weak.items() if holds]
 
 
-def _least_deposit(outcome: Outcome) -> int:
+def _least_deposit(contracts: Contracts, caught: Fraction) -> int:
     """Return the stake below which an invalid gradient pays in expectation, wei; 0 without validation."""
-    contracts, caught = outcome.settings.contracts, outcome.least_chance
     return derive_deposit(contracts.reward_wei + MINUTE_WEI, caught, contracts.reporter_percent) if caught else 0
 
 

@@ -7,7 +7,7 @@ distinct bytes, however many peers and contracts ask. :class:`BeaconScheme` deal
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import TYPE_CHECKING
 
 from simdfl.crypto.dleq import prove_possession, verify_possession
 from simdfl.crypto.groups import Group, Point, get_group
@@ -18,6 +18,9 @@ from simdfl.errors import CryptoError
 from simdfl.rng import Rng
 from simdfl.support.memo import Memo
 from simdfl.support.store import NOTHING, Nothing
+
+if TYPE_CHECKING:
+    from simdfl.scenario import JobSettings
 
 SHARE_LABEL = b"share"
 SECRET_BYTES = 32
@@ -362,7 +365,7 @@ def make_beacon(name: str, group: str) -> RandomBeacon:
     return CommitScheme(name, group) if name in COMMIT_SCHEMES else BeaconScheme(name, group)
 
 
-def job_beacon(settings: Any) -> RandomBeacon:
+def job_beacon(settings: JobSettings) -> RandomBeacon:
     """Return the beacon of a verified job, from its scenario or from its declared settings.
 
     With ``beacon.paired``, PVSS outputs are the twin's batch randomness; simulated peers could not bias them

@@ -7,7 +7,7 @@ shipped ones draw by Threefry alone and only move numbers, which gives the same 
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import jax
 import jax.numpy as jnp
@@ -19,6 +19,9 @@ from simdfl.data.loaders.image_arrays import MOST_CHANNELS
 from simdfl.errors import UserError
 from simdfl.learning.own_augmentation import KEY, checked_function
 from simdfl.plugins.registry import bind, find, is_own
+
+if TYPE_CHECKING:
+    from simdfl.scenario.sections.learning import AugmentationConfig
 
 Augmentation = Callable[[Array, Array], Array]
 """Maps a key and one sample to the sample that the model is trained on."""
@@ -146,7 +149,7 @@ AUGMENTATIONS: dict[str, Callable[..., CropFlip]] = {"crop_flip": _crop_flip, "c
 """The shipped augmentations as functions of their ``params``."""
 
 
-def make_augmentation(section: Any, data: Dataset) -> Augmentation:
+def make_augmentation(section: AugmentationConfig, data: Dataset) -> Augmentation:
     """Return what the settings ``learning.augmentation`` ask for.
 
     Raises

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import jax
 import jax.numpy as jnp
@@ -19,6 +19,9 @@ from simdfl.errors import UserError, wrong_return
 from simdfl.learning.portable import functions
 from simdfl.learning.torch_equivalents import refuse_torch_loss
 from simdfl.plugins.registry import bind, bind_rest, find, is_own
+
+if TYPE_CHECKING:
+    from simdfl.scenario.sections.learning import Learning, LossConfig
 
 Metrics = Callable[[np.ndarray, np.ndarray], dict[str, float]]
 
@@ -240,7 +243,7 @@ def _with_options(
     return Loss(partial(mean, **options), metrics, is_by_sample, class_weights=class_weights)
 
 
-def check_weights(section: Any, n_outputs: int) -> None:
+def check_weights(section: Learning, n_outputs: int) -> None:
     """Refuse weights in the settings ``learning`` that do not fit the model's outputs, or would cancel out."""
     if is_own(section.loss.name):
         return
@@ -276,7 +279,7 @@ def ignoring_labels(loss: Loss, is_shipped: bool) -> Loss:
     return replace(loss, mean=mean, is_by_sample=False, ignores_labels=True)
 
 
-def make_loss(section: Any, *, fits_targets: bool = True) -> Loss:
+def make_loss(section: LossConfig, *, fits_targets: bool = True) -> Loss:
     """Return the loss that the settings ``learning.loss`` ask for.
 
     A user's loss gets single real-valued targets as a column, like its outputs. With `fits_targets`, one that

@@ -2,13 +2,16 @@
 
 from collections.abc import Mapping
 from math import ceil, copysign, inf, isfinite, log1p
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
 
 from contracts_model.committee import MOST_PEERS, PASS, CommitteeContract, peers_in
 from simdfl.errors import UserError
 from simdfl.protocols.node import Node, Update, Wait
+
+if TYPE_CHECKING:
+    from simdfl.scenario import Scenario
 
 CONTRACT = "committee"
 WORST, NEUTRAL, BEST = 1, 128, 255
@@ -52,7 +55,7 @@ class Committee(Node):
         self.tolerance = tolerance
         self.samples = samples
 
-    def check_scenario(self, scenario: Any) -> None:
+    def check_scenario(self, scenario: Scenario) -> None:
         """Refuse what the contract cannot hold, and scores that would void a privacy guarantee."""
         n = scenario.peers.count
         seats = scenario.protocol.validators
@@ -67,7 +70,7 @@ class Committee(Node):
             if not is_right:
                 raise UserError(f"{key}: a committee needs {need}")
 
-    def evaluated_samples(self, scenario: Any) -> int:
+    def evaluated_samples(self, scenario: Scenario) -> int:
         """Return the samples that a member evaluates: for each update, and for none."""
         return int(self.samples * (scenario.peers.count - scenario.protocol.validators + 1))
 

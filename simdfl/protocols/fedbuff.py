@@ -1,7 +1,7 @@
 """FedBuff, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
 from collections.abc import Collection
-from typing import Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -9,6 +9,9 @@ from simdfl.errors import UserError
 from simdfl.plugins.protocols import with_traits_of
 from simdfl.plugins.registry import is_own
 from simdfl.protocols.node import Node, Wait
+
+if TYPE_CHECKING:
+    from simdfl.scenario import Scenario
 
 USUAL_BUFFER = 10
 LEAST_BUFFER = 3
@@ -38,7 +41,7 @@ class FedBuff(Node):
     def __init__(self, buffer_size: int | None = None, staleness_exponent: float = 0.5) -> None:
         self.buffer_size, self.staleness_exponent = buffer_size, staleness_exponent
 
-    def check_scenario(self, scenario: Any) -> None:
+    def check_scenario(self, scenario: Scenario) -> None:
         """Refuse a buffer that cannot fill, and a weight that grows with staleness."""
         if self.buffer_size is not None and not 1 <= self.buffer_size <= scenario.peers.count:
             raise UserError(

@@ -1,10 +1,13 @@
 """Gradient tracking, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from simdfl.protocols.node import Exact, Node, Wait, Weights
+
+if TYPE_CHECKING:
+    from simdfl.scenario import Scenario
 
 
 class GradientTracking(Node):
@@ -21,7 +24,7 @@ class GradientTracking(Node):
     extra_vectors = 1
     _kept_vectors = 3  # weights, tracker and last gradient
 
-    def check_scenario(self, scenario: Any) -> None:
+    def check_scenario(self, scenario: Scenario) -> None:
         """Say so where the aggregator biases the trackers."""
         if scenario.protocol.rule.name not in ("mean", "mixing"):
             self.notify(

@@ -1,11 +1,14 @@
 """SCAFFOLD, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from simdfl.plugins.protocols import with_traits_of
 from simdfl.protocols.node import Exact, Node, Update, Wait
+
+if TYPE_CHECKING:
+    from simdfl.scenario import Scenario
 
 
 @with_traits_of("scaffold")
@@ -24,7 +27,7 @@ class Scaffold(Node):
     extra_vectors = 1
     _kept_vectors = 2  # c_i, and its value before the last round
 
-    def check_scenario(self, scenario: Any) -> None:
+    def check_scenario(self, scenario: Scenario) -> None:
         """Say so where there is no drift to correct, or where the correction is biased."""
         if scenario.protocol.rule.name not in ("mean", "weighted_mean"):
             self.notify(

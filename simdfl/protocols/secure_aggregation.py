@@ -7,7 +7,7 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -16,6 +16,9 @@ from simdfl.errors import UserError
 from simdfl.learning.devices import DeviceProfile
 from simdfl.plugins.protocols import with_traits_of
 from simdfl.protocols.node import Exact, Node, Wait
+
+if TYPE_CHECKING:
+    from simdfl.scenario import Scenario
 
 SMALLEST_BUCKET = 3
 """Of two clients, each could subtract its own input from the sum."""
@@ -94,7 +97,7 @@ class SecureAggregation(Node):
         """The steps of the grid on each side of zero."""
         return (1 << (self.bits - 1)) - 1
 
-    def check_scenario(self, scenario: Any) -> None:
+    def check_scenario(self, scenario: Scenario) -> None:
         """Refuse what masks cannot hide or carry."""
         n = scenario.sampled_count or scenario.peers.count
         if scenario.learning.compression.name != "none":
@@ -120,7 +123,7 @@ class SecureAggregation(Node):
                 "weighted_mean, or set protocol.params.bucket_size to at most a third of a step's clients"
             )
 
-    def extra_work_s(self, scenario: Any, device: DeviceProfile, n_parameters: int) -> float:
+    def extra_work_s(self, scenario: Scenario, device: DeviceProfile, n_parameters: int) -> float:
         """Return how long a client of the largest bucket needs for its masks."""
         n = scenario.sampled_count or scenario.peers.count
         size = math.ceil(n / (n // (self.bucket_size or n)))

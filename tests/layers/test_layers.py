@@ -1,5 +1,8 @@
 """Imports point down through the layers, and no modules import each other in a circle. Type-only imports count.
 
+The types of settings are the exception: any module may name them under ``TYPE_CHECKING``, so that mypy checks
+each key where it is read.
+
 Files are read as text, nothing is imported.
 """
 
@@ -88,9 +91,18 @@ def read_imports(root: Path) -> Imports:
 def _statements(node: ast.AST) -> Iterator[ast.AST]:
     """Yield all statements below a node; none stands in an expression."""
     for child in ast.iter_child_nodes(node):
-        if not isinstance(child, ast.expr):
+        if not isinstance(child, ast.expr) and not (_is_for_types(node) and _imports_settings(child)):
             yield child
             yield from _statements(child)
+
+
+def _is_for_types(node: ast.AST) -> bool:
+    return isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"
+
+
+def _imports_settings(node: ast.AST) -> bool:
+    module = node.module if isinstance(node, ast.ImportFrom) else None
+    return module == "simdfl.scenario" or str(module).startswith("simdfl.scenario.sections")
 
 
 def _targets(tree: ast.Module, modules: object) -> Iterator[str]:
@@ -217,6 +229,12 @@ def test_wrong_imports_are_seen_also_inside_functions_and_for_types_only(tmp_pat
         "adversaries.spy imports simdfl.peers.peer",
         "contracts_model.ledger imports numpy",
     ]
+
+
+def test_the_types_of_settings_are_open_to_all_and_their_code_is_not(tmp_path: Path) -> None:
+    line = "from simdfl.scenario.sections import Learning\n"
+    files = {"simdfl/learning/typed.py": f"if TYPE_CHECKING:\n    {line}", "simdfl/learning/loading.py": line}
+    assert upward(written(tmp_path, files)) == ["simdfl.learning.loading imports simdfl.scenario.sections"]
 
 
 def test_circles_are_seen_also_through_types_and_packages(tmp_path: Path) -> None:

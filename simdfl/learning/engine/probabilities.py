@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import jax.numpy as jnp
 import numpy as np
@@ -18,6 +18,9 @@ from simdfl.learning.model import Model
 from simdfl.plugins.registry import is_own
 from simdfl.rng import Rng
 
+if TYPE_CHECKING:
+    from simdfl.scenario.sections.learning import Learning
+
 NOISE = (0.01, 0.1, -0.1, 1.0, -1.0, 10.0, -10.0)
 """Factors on one draw of standard normal weights. Logits may lie from 0 to 1 at some of them, but not at all."""
 ROUNDING = 0.01
@@ -28,7 +31,7 @@ LEAST_PROBABILITY = 1e-30
 """Its logarithm and the derivative of that are finite in float32."""
 
 
-def reading_probabilities(section: Any, model: Model, data: Dataset) -> Model:
+def reading_probabilities(section: Learning, model: Model, data: Dataset) -> Model:
     """Return a user's model whose loss and metrics undo a final softmax or sigmoid; any other model as it is.
 
     A loss of the user's own still gets the outputs themselves.

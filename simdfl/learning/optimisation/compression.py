@@ -12,7 +12,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -22,6 +22,9 @@ from simdfl.plugins.registry import bind, check_made, find, parameters_of
 from simdfl.rng import not_portable
 from simdfl.support import host_math
 from simdfl.support.canonical_bytes import canonical_float32
+
+if TYPE_CHECKING:
+    from simdfl.scenario.sections.learning import CompressionConfig
 
 CHUNK = 4096
 SCALE_BYTES = 4
@@ -449,7 +452,7 @@ class Packing:
 
 
 def make_packing(
-    section: Any, size: int, is_portable: bool = False, shapes: tuple[tuple[int, ...], ...] = ()
+    section: CompressionConfig, size: int, is_portable: bool = False, shapes: tuple[tuple[int, ...], ...] = ()
 ) -> Packing:
     """Return the compression of updates of `size` entries, from the settings ``learning.compression``."""
     kind: Any = find("learning.compression.name", section.name, COMPRESSIONS, Compression)

@@ -12,7 +12,7 @@ Marsaglia and Tsang, "A simple method for generating gamma variables", ACM TOMS 
 
 import math
 from dataclasses import dataclass
-from typing import Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 import numpy as np
 from numpy.typing import ArrayLike, DTypeLike
@@ -21,6 +21,9 @@ from simdfl.crypto.hashing import xof
 from simdfl.learning.sampling import MAX_POPULATION, multiply_shift
 from simdfl.rng import Portable, Rng, not_portable
 from simdfl.support import host_math
+
+if TYPE_CHECKING:
+    from simdfl.scenario import JobSettings
 
 Size = int | tuple[int, ...] | None
 METHODS = "random, uniform, integers, standard_normal, normal, permutation, shuffle, choice or dirichlet"
@@ -146,7 +149,7 @@ class PortableRng(Rng, Portable):
         return cast(np.random.Generator, PortableGenerator(self.key(name, *parts)))
 
 
-def learning_rng(settings: Any) -> Rng:
+def learning_rng(settings: JobSettings) -> Rng:
     """Return the source of data, partition and initial weights of a scenario, or of a manifest's settings."""
     return (PortableRng if settings.protocol.arithmetic.name == "portable" else Rng)(settings.seed)
 

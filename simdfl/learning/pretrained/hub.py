@@ -10,10 +10,13 @@ from dataclasses import dataclass
 from functools import lru_cache
 from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.pretrained.architectures import read_architecture
+
+if TYPE_CHECKING:
+    from simdfl.scenario.sections.learning import Learning
 
 CONFIG, TOKENIZER, WEIGHTS = "config.json", "tokenizer.json", "model.safetensors"
 INDEX = f"{WEIGHTS}.index.json"
@@ -132,7 +135,7 @@ class Repository:
         return Path(known).parent if isinstance(known, str) else None
 
 
-def commits_of(section: Any) -> dict[str, str | None]:
+def commits_of(section: Learning) -> dict[str, str | None]:
     """Return the cached commits that the settings ``learning`` read, by section; None for a folder."""
     commits: dict[str, str | None] = {}
     for key, (name, parameter) in BASES.items():

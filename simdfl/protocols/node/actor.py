@@ -6,7 +6,7 @@ A misuse raises a ValueError, which the user is shown with the line of their own
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, ClassVar, get_args
+from typing import TYPE_CHECKING, Any, ClassVar, get_args
 
 import numpy as np
 
@@ -19,6 +19,9 @@ from simdfl.protocols.node.attached import Readable, Wait, amount, one_of
 from simdfl.protocols.node.chain_calls import ChainCalls
 from simdfl.protocols.node.sample_calls import SampleCalls
 from simdfl.protocols.node.validation_calls import ValidationCalls
+
+if TYPE_CHECKING:
+    from simdfl.scenario import Scenario
 
 
 def acts_as_owner(kind: type[Node]) -> bool:
@@ -111,15 +114,15 @@ class Node(SampleCalls, ChainCalls, ValidationCalls, ABC):
         """
         raise NotImplementedError
 
-    def extra_work_s(self, scenario: Any, device: DeviceProfile, n_parameters: int) -> float:
+    def extra_work_s(self, scenario: Scenario, device: DeviceProfile, n_parameters: int) -> float:
         """Return for how long a peer works in a step beside one update, so that default timeouts allow for it."""
         return 0.0
 
-    def evaluated_samples(self, scenario: Any) -> int:
+    def evaluated_samples(self, scenario: Scenario) -> int:
         """Return how many samples a peer passes through :meth:`evaluate` in a step, for the same purpose."""
         return 0
 
-    def check_scenario(self, scenario: Any) -> None:
+    def check_scenario(self, scenario: Scenario) -> None:
         """Raise a :class:`~simdfl.errors.UserError` if the protocol cannot run a scenario; called before it."""
 
     # ---- who and when

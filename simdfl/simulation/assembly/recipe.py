@@ -16,6 +16,7 @@ from simdfl.plugins.protocols import traits_of
 from simdfl.scenario import Scenario
 from simdfl.scenario.rates import LOCAL, optimisers_of
 from simdfl.scenario.sections import Learning
+from simdfl.scenario.sections.learning import LocalOptimiserConfig, OptimiserConfig
 from simdfl.support.trees import value_at
 
 MOST_RATES = 200
@@ -72,7 +73,7 @@ def early_ends(scenario: Scenario) -> Iterator[Notice]:
             )
 
 
-def _rates(key: str, optimiser: Any, steps: int) -> list[float]:
+def _rates(key: str, optimiser: OptimiserConfig | LocalOptimiserConfig, steps: int) -> list[float]:
     """Return an optimiser's rates from the first step to the last; one number if it is constant."""
     if optimiser.schedule.name == "constant":
         return [optimiser.learning_rate]

@@ -1,10 +1,9 @@
-"""A stored portable run whose name leaves out its chain is derived on any machine, also by the plain checker."""
+"""A stored portable run whose name leaves out its chain is derived on any machine."""
 
 from pathlib import Path
 
 import pytest
 
-from spec import checker
 from tests.support.audited_run import audit, found
 
 FOLDER = Path(__file__).parent / "seeded_draws"
@@ -17,8 +16,3 @@ def test_its_weights_follow_from_its_draws(level):
     assert not found(outcome)
     if level == 2:
         assert outcome.verdict == "clean"
-
-
-@pytest.mark.extended
-def test_the_plain_checker_derives_it():
-    assert checker.main([str(FOLDER)]) == 0

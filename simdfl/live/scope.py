@@ -1,6 +1,7 @@
 """What a live run can do. Every other setting is refused, also one that is added to scenarios later."""
 
 from collections.abc import Iterator
+from operator import attrgetter
 
 from simdfl.chain.profiles import ELASTICITY, MAX_CHANGE_DENOMINATOR
 from simdfl.chain.sources import Slots
@@ -9,7 +10,7 @@ from simdfl.notices import INERT_KEY, Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.scenario import Scenario
 from simdfl.scenario.conflicts import HALF_PERCENT
-from simdfl.scenario.inert_keys import changed_keys, is_changed
+from simdfl.scenario.inert_keys import agrees, changed_keys, is_changed
 from simdfl.scenario.marks import IGNORED_LIVE, LIVE, fields_by_key, is_within, marked
 from simdfl.simulation import World
 from simdfl.simulation.assembly.roles import roles
@@ -18,6 +19,8 @@ MOST_PEERS = 16
 """With more, a recovery could lack the gas for its square roots."""
 _ACCEPTED = marked(Scenario, LIVE, IGNORED_LIVE)
 """The keys that may differ from their defaults."""
+_ACCEPTED_VALUES = {"protocol.arithmetic.name": "portable", "network.jitter_ms": 0, "chain.finality_blocks": 0}
+"""The keys of which a live run supports one value beside the default."""
 DECISIONS = {
     *("gradient", "batch_poison", "sent_gradient", "sends_part", "goal"),
     *("reveals", "holds_back", "opens"),
@@ -35,9 +38,8 @@ def check_scenario(scenario: Scenario) -> None:
     UserError
         With its key and the cure.
     """
-    portable = ["protocol.arithmetic.name"] if scenario.protocol.arithmetic.name == "portable" else []
     for key in changed_keys(scenario):
-        if not is_within(key, [*_ACCEPTED, *portable]):
+        if not _is_accepted(scenario, key):
             raise UserError(f"{_to_leave_out(key)}: a live run supports only the default; leave it out, {CURE}")
     if scenario.peers.count > MOST_PEERS:
         raise UserError(f"peers.count: a live run has {MOST_PEERS} peers at most; use fewer, {CURE}")
@@ -52,6 +54,13 @@ def check_scenario(scenario: Scenario) -> None:
             f"beacon.threshold_percent: no contract verifies packed PVSS transcripts; "
             f"use at most {HALF_PERCENT}, {CURE}"
         )
+
+
+def _is_accepted(scenario: Scenario, key: str) -> bool:
+    """Return whether a live run does what a changed key says."""
+    if key in _ACCEPTED_VALUES:
+        return bool(attrgetter(key)(scenario) == _ACCEPTED_VALUES[key])
+    return is_within(key, _ACCEPTED) or agrees(scenario, key)
 
 
 def _to_leave_out(key: str) -> str:

@@ -14,13 +14,14 @@ from simdfl.errors import UserError
 from simdfl.planning.goal import Goal
 from simdfl.scenario import Scenario
 from simdfl.scenario.applicability import overlaps
-from simdfl.scenario.conflicts import VALIDATORS, needs_evidence
+from simdfl.scenario.conflicts import needs_evidence
 from simdfl.scenario.contract_terms import assumed_byzantine, count_checkers
 from simdfl.scenario.load import finish
 from simdfl.scenario.parsing.locate import Origin, Tree, path_of
 from simdfl.scenario.parsing.overrides import AFTER_ALL_LINES, apply, flatten
 from simdfl.scenario.rates import rounds_factor
 from simdfl.scenario.twin import PROTOCOL as TRUSTED
+from simdfl.scenario.verification import VALIDATORS
 from simdfl.support.formatting import count_of
 from simdfl.support.trees import value_at
 from simdfl.units import ETHER

@@ -19,7 +19,6 @@ HALF_PERCENT = 50
 """Shares that recover the secret of a dealing with only one, % of the receivers."""
 REPLAY_STEPS = 8
 """The usual period of replays: the steps within which a gradient can be challenged."""
-VALIDATORS = 2
 
 
 class Size(NamedTuple):
@@ -71,7 +70,7 @@ class Condition:
     Parameters
     ----------
     words : str
-        It completes "A job … cannot have".
+        It follows "in a job", as in a notice or in the manual.
     cure : mapping
         Values by key that end it.
     holds : callable
@@ -135,6 +134,9 @@ PACKING = Mechanism(
     "beacon.threshold_percent",
     HALF_PERCENT,
     lambda job: (job.beacon.threshold_percent or 0) > HALF_PERCENT,
+)
+PROOFS_ON_CHAIN = Mechanism(
+    "proofs on chain", "beacon.verification", "disputes", lambda job: job.beacon.verification == "on_chain"
 )
 SEGMENTS = Mechanism(
     "segments of a round",
@@ -237,11 +239,6 @@ _NO_LDEI = Condition(
 _TRUSTED_DEALER = Condition(
     "with the beacon ideal", {"beacon.scheme": "pvss_ldei"}, lambda job: job.beacon.scheme == "ideal"
 )
-_PROOFS_ON_CHAIN = Condition(
-    "whose contracts verify transcripts",
-    {"beacon.verification": "disputes"},
-    lambda job: job.beacon.verification == "on_chain",
-)
 _SHORT_EPOCHS = Condition(
     "with epochs of two outputs", {"beacon.epoch_outputs": 3}, lambda job: job.beacon.epoch_outputs < 3
 )
@@ -267,7 +264,7 @@ _NO_FORECAST = "a client that downloads weights lacks the optimiser's state for 
 CONFLICTS = (
     *(Conflict(CHECKERS, condition, why, Refused.ON_LOADING) for condition, why in _EVIDENCE.items()),
     Conflict(REPLAYS, _NO_STATE, "there is no state to replay", Refused.IF_IDLE),
-    Conflict(REPLAYS, _SHORTEST_PERIOD, "a period of one step carries nothing"),
+    Conflict(REPLAYS, _SHORTEST_PERIOD, "such a period carries no state"),
     Conflict(REPLAYS, _PRIVATE_DATA, _EVIDENCE[_PRIVATE_DATA]),
     Conflict(REPLAYS, _TOLERANT, _EVIDENCE[_TOLERANT]),
     Conflict(REPLAYS, _FEW_CHECKERS, "a peer knows its checkers in advance, so one of them must be honest"),
@@ -290,7 +287,8 @@ CONFLICTS = (
         SIDECHAIN, _A_THIRD_BYZANTINE, "a third of the peers could halt the sidechain before any conviction"
     ),
     Conflict(PACKING, _NO_LDEI, "only pvss_ldei puts several secrets into one transcript"),
-    Conflict(PACKING, _PROOFS_ON_CHAIN, "no contract verifies a transcript with several secrets"),
+    Conflict(PACKING, _has(PROOFS_ON_CHAIN), "no contract verifies a transcript with several secrets"),
+    Conflict(PROOFS_ON_CHAIN, _NO_LDEI, "no contract verifies the transcripts of another scheme"),
     Conflict(SEGMENTS, _EQUAL_BITS, "with equal bits, whole rounds are recomputed"),
     *(Conflict(OVERLAP, condition, why, Refused.IF_IDLE) for condition, why in _EVIDENCE.items()),
     Conflict(OVERLAP, _has(CANARIES), "canaries are drawn only when their step opens", Refused.IF_IDLE),

@@ -17,7 +17,6 @@ from simdfl.scenario.conflicts import (
     REPLAY_STEPS,
     REPLAYS,
     ROLLBACKS,
-    VALIDATORS,
     Mechanism,
     obstacle,
 )
@@ -26,6 +25,7 @@ from simdfl.scenario.job_settings import JobSettings
 from simdfl.scenario.marks import DERIVED, marked
 
 GRACE_PERCENT = 25
+VALIDATORS = 2
 
 
 def derive(job: JobSettings, n_peers: int) -> None:

@@ -1,23 +1,30 @@
 """Stated settings that cannot act, so that a run would answer another question than the one asked.
 
 Such a setting is refused if it acts in none of the runs that a command makes. If it acts in some, the comparison
-is fair, and the other runs state as a fact that they ignore it.
+is fair, and the other runs state as a fact that they ignore it. A value that is true of a run anyway is never
+refused.
 """
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
+from math import isclose
+
+import networkx as nx
 
 from simdfl.errors import UserError
+from simdfl.network.routes import LATENCY
 from simdfl.notices import collecting
 from simdfl.plugins.protocols import traits_if_valid
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
-from simdfl.scenario.inert_keys import Idle, has_own_graph, idle_keys, is_changed
+from simdfl.scenario.contract_terms import EXACT_SETTLING_STEPS
+from simdfl.scenario.inert_keys import Idle, agrees, has_own_graph, idle_keys, is_changed
 from simdfl.scenario.marks import is_within
 from simdfl.simulation.assembly.graph_use import idle_in_graph, idle_weights
 from simdfl.simulation.assembly.overlay import draw_graph
 from simdfl.simulation.effects import check_effects, idle_behaviours
 from topologies import TopologyError
+from topologies.plans import PLAN, MixingPlan
 
 
 def refuse_idle(scenarios: Collection[Scenario], inherited: Collection[str] = ()) -> None:
@@ -53,8 +60,35 @@ def _idle_of_own_graph(scenario: Scenario, mixes_models: bool, is_synchronous: b
     with suppress(UserError, TopologyError), collecting():  # the run itself tells what is wrong with the graph
         graph = draw_graph(scenario, Rng(scenario.seed))
         weights = idle_weights(graph, scenario, is_synchronous) if mixes_models else ()
-        return [*idle_in_graph(graph, scenario), *weights]
+        idle = [*idle_in_graph(graph, scenario), *weights]
+        return [one for one in idle if not _graph_agrees(graph, one.part, scenario)]
     return []
+
+
+def _graph_agrees(graph: nx.Graph, part: str, scenario: Scenario) -> bool:
+    """Return whether a part of a graph that the run ignores says what the run does anyway."""
+    if part == "values":
+        return not scenario.traits.is_star and _has_latency_throughout(graph, scenario.network.latency_ms)
+    if part == "plan":
+        mixes_among_neighbours = scenario.traits.follows_directions and scenario.traits.is_synchronous
+        return _weighs_alike(graph.graph[PLAN], all_peers=not mixes_among_neighbours)
+    return part != "directions" and nx.density(graph) == 1  # all peers reach each other anyway
+
+
+def _has_latency_throughout(graph: nx.Graph, latency_ms: float | None) -> bool:
+    latencies_s = [seconds for _, _, seconds in graph.edges(data=LATENCY) if seconds is not None]
+    return latency_ms is not None and all(isclose(seconds * 1000, latency_ms) for seconds in latencies_s)
+
+
+def _weighs_alike(plan: MixingPlan, *, all_peers: bool) -> bool:
+    """Return whether each peer gives one weight to itself and to its neighbours, or to `all_peers`."""
+    for weights in plan.steps:
+        for heard in weights:
+            share = 1 / (len(weights) if all_peers else len(heard) + 1)
+            hears_enough = not all_peers or len(heard) == len(weights) - 1
+            if not (hears_enough and all(isclose(weight, share) for weight in heard.values())):
+                return False
+    return True
 
 
 def _states(scenario: Scenario, key: str) -> bool:
@@ -108,7 +142,8 @@ def _planned_steps(scenario: Scenario) -> Iterator[tuple[str, int]]:
 
 def idle_numbers(scenario: Scenario) -> Iterator[Idle]:
     """Yield the stated numbers that others would replace."""
-    if scenario.network.latency_ms is not None and is_changed(scenario, "network.latency"):
+    has_both_latencies = scenario.network.latency_ms is not None and is_changed(scenario, "network.latency")
+    if has_both_latencies and not agrees(scenario, "network.latency"):
         replaced = "network.latency: its latencies have no effect beside network.latency_ms"
         yield Idle("network.latency", replaced, "leave one of them out")
     protocol, others = scenario.protocol, scenario.peers.count - 1
@@ -119,7 +154,7 @@ def idle_numbers(scenario: Scenario) -> Iterator[Idle]:
             f"protocol.checks is {protocol.checks}, but a gradient has only {others} other peers to check it"
         )
         yield Idle("protocol.checks", sentence, f"use at most {others}, or all")
-    if protocol.rollback_steps not in ("auto", 0):
+    if protocol.rollback_steps not in ("auto", 0, EXACT_SETTLING_STEPS):
         yield Idle(
             "protocol.rollback_steps",
             f"protocol.rollback_steps: {protocol.rollback_steps} acts like auto, as with checkers a rollback "

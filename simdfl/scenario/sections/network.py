@@ -110,12 +110,12 @@ def _has_unlimited_host(network: Network, traits: Traits) -> bool:
     return network.bandwidth == "unlimited" and (traits.has_host or traits.has_chain)
 
 
-def _has_fixed_latency_throughout(network: Network, n_peers: int) -> bool:
-    """Return whether the latencies are a matrix that gives ``latency_ms`` between any two peers."""
+def _has_latency_throughout(network: Network, one_way_ms: float | None, n_peers: int) -> bool:
+    """Return whether the latencies are a matrix that gives this time between any two peers."""
     matrix = network.latency
-    if not isinstance(matrix, list) or network.latency_ms is None:
+    if not isinstance(matrix, list) or one_way_ms is None:
         return False
-    expected_ms = network.latency_ms * (2 if network.latency_kind == "round_trip" else 1)
+    expected_ms = one_way_ms * (2 if network.latency_kind == "round_trip" else 1)
     # With a row for each peer, no two peers share a site, and the diagonal says nothing.
     has_shared_sites = len(matrix) != n_peers
     cells = [cell for i, row in enumerate(matrix) for j, cell in enumerate(row) if i != j or has_shared_sites]
@@ -149,7 +149,10 @@ _BESIDE_FIXED_JITTER = NoEffect("beside network.jitter_ms", lambda s: s.network.
 _NO_JITTER_ANYWAY = Agrees(
     lambda s: s.network.jitter == 0 and (not s.network.jitter_ms or _WITH_EQUIDISTANT_SERVER.holds(s))
 )
-_SAME_LATENCY_ANYWAY = Agrees(lambda s: _has_fixed_latency_throughout(s.network, s.peers.count))
+_SAME_LATENCY_ANYWAY = Agrees(lambda s: _has_latency_throughout(s.network, s.network.latency_ms, s.peers.count))
+_NO_LATENCY_ANYWAY = Agrees(
+    lambda s: _WITH_EQUIDISTANT_SERVER.holds(s) and _has_latency_throughout(s.network, 0, s.peers.count)
+)
 _IDEAL_HOST = {"name": "ideal", "rate_mbps": None, "exchange_ms": None}
 
 
@@ -170,7 +173,9 @@ class Network(Section):
             "their own blocks, and rejected messages cost bandwidth (local, slower)."
         ),
     )
-    latency: Annotated[Latencies, LIVE, _WITH_EQUIDISTANT_SERVER, MUST_ACT, _SAME_LATENCY_ANYWAY] = Field(
+    latency: Annotated[
+        Latencies, LIVE, _WITH_EQUIDISTANT_SERVER, MUST_ACT, _SAME_LATENCY_ANYWAY, _NO_LATENCY_ANYWAY
+    ] = Field(
         default="simblock_2019",
         description="Latencies between regions: a shipped table, a file (matrix or pairs), or a matrix in ms.",
     )

@@ -39,6 +39,7 @@ from simdfl.scenario.marks import (
     NoEffect,
     UsedBy,
 )
+from simdfl.scenario.sections.network import Topology
 
 
 class RuleConfig(Section):
@@ -109,14 +110,21 @@ _UNLESS_RANDOM_PARTNERS = NoEffect(
 )
 
 
-_PARTNERS_AS_STATED = Agrees(lambda s: s.protocol.gossip.degree == _fixed_degree(s.protocol.gossip, s.traits))
+def _degree_anyway(gossip: Gossip, traits: Traits, topology: Topology, n_peers: int) -> int | None:
+    """Return to how many peers each sends its model in a step, where that is known and `degree` has no say."""
+    if traits.sends != "models":
+        return None
+    partners = gossip.partners if traits.chooses_partners else "all"
+    if partners in ("one_peer_exponential", "random_matching") or not traits.is_synchronous:
+        return 1
+    if topology.name == "complete":
+        return n_peers - 1
+    return topology.params.get("degree") if topology.name == "random_regular" else None
 
 
-def _fixed_degree(gossip: Gossip, traits: Traits) -> int | None:
-    """Return to how many peers each sends its model in a step, if neither a key nor the graph decides that."""
-    if traits.chooses_partners:
-        return 1 if gossip.partners in ("one_peer_exponential", "random_matching") else None
-    return 1 if traits.sends == "models" and not traits.is_synchronous else None
+_PARTNERS_AS_STATED = Agrees(
+    lambda s: s.protocol.gossip.degree == _degree_anyway(s.protocol.gossip, s.traits, s.topology, s.peers.count)
+)
 
 
 class Gossip(Section):

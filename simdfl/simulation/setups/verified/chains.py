@@ -19,6 +19,7 @@ from simdfl.parameters import VALIDATOR_GAS_LIMIT
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
+from simdfl.scenario.conflicts import PROOFS_ON_CHAIN, check_deployable
 from simdfl.scenario.contract_terms import assumed_byzantine, name_manifest, threshold_percent
 from simdfl.simulation.assembly.chains import (
     given_profile,
@@ -37,7 +38,6 @@ SHARE_BYTES = 300
 """Of a share and its proof, in a call that recovers a secret."""
 LARGEST_GAS = 16_000_000
 """No call may need more gas."""
-PROVEN_SCHEME = "pvss_ldei"
 """The scheme of the sharings that a contract verifies."""
 
 
@@ -170,12 +170,8 @@ def check_proofs(scenario: Scenario, profile: ChainProfile, proof_gas: int) -> N
     UserError
         If the scheme has no such contract, or a proof is too large.
     """
-    n, name, threshold = scenario.peers.count, scenario.beacon.scheme, sharing_threshold(scenario)
-    if name != PROVEN_SCHEME:
-        raise UserError(
-            f"beacon.verification: no contract verifies transcripts of {name}; use beacon.scheme {PROVEN_SCHEME} "
-            "with a protocol that deals sharings, or verification: disputes"
-        )
+    check_deployable(scenario, only=PROOFS_ON_CHAIN)
+    n, threshold = scenario.peers.count, sharing_threshold(scenario)
     if n > LARGEST_N or threshold > LARGEST_THRESHOLD:
         raise UserError(
             f"beacon.verification: contracts verify sharings among {LARGEST_N} peers with thresholds of "

@@ -35,7 +35,7 @@ from tests.support.tiers import TESTS
 ROTATING = 3
 """With ``--rotate``, the number of protocols in which every key is tried."""
 BASE = {
-    "protocol": {"steps": 3, "verification": "sampled"},
+    "protocol": {"steps": 3},
     "peers": {"count": 6},
     "topology": {"name": "ring"},
     "learning": {
@@ -76,7 +76,7 @@ class Trial:
     protocols: tuple[str, ...] = PROTOCOLS
 
 
-NO_CHECKS = {"protocol.validators": 0}
+NO_CHECKS = {"protocol.validators": 0, "protocol.checks": 0}
 """So that no attacker is banned before its settings matter."""
 
 
@@ -139,8 +139,9 @@ FLIPPED = {"learning.dataset": {"name": "digits", "params": {}}, "learning.augme
 SILENT = {"faults": [{"name": "crash", "count": 1, "start_step": 1}]}
 BULK = {"learning.nominal_parameters": 1_000_000}
 CREATING = {"protocol.name": f"{__name__}:Creating"}
-CARRYING = {"learning.compression": "top_k", "protocol.checks": "all", "protocol.validators": 0}
-GRACE = {"contracts.absence": "pause", "contracts.grace_percent": 25}
+CARRYING = {"learning.compression": "top_k"}
+NO_GRACE = {"contracts.grace_percent": 0}
+PENALISING = {"contracts.absence": "penalise"}
 
 
 def decay_groups(optimiser, beside):
@@ -151,7 +152,7 @@ def decay_groups(optimiser, beside):
 TRIALS = {
     "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
-    "protocol.verification": Trial("auto", protocols=("verified",)),  # it only chooses the defaults of others
+    "protocol.verification": Trial("sampled", protocols=("verified",)),  # it only chooses the defaults of others
     "protocol.spare_steps": Trial(2),
     "protocol.clip_radius": Trial(100),
     "protocol.max_deviation": [Trial(20.0), Trial(1e-3)],
@@ -167,9 +168,9 @@ TRIALS = {
     "protocol.gossip.partners": Trial("one_peer_exponential", {"topology": "exponential"}),
     "protocol.gossip.degree": [Trial(1), Trial(1, {"protocol.gossip.partners": "random_neighbours"})],
     "protocol.canary_permille": Trial(500),
-    "protocol.rollback_steps": [Trial("auto"), Trial("auto", {"protocol.validators": 0}, ("verified",))],
-    "protocol.replay_steps": [Trial(2), Trial(2, CARRYING | {"protocol.replay_steps": 1}, ("verified",))],
-    "protocol.checks": [Trial("all"), Trial(1, {"learning.privacy.data": "private"}, ("verified",))],
+    "protocol.rollback_steps": [Trial(0, protocols=("verified",)), Trial("auto", NO_CHECKS)],
+    "protocol.replay_steps": [Trial(2), Trial(2, CARRYING, ("verified",))],
+    "protocol.checks": [Trial(2), Trial(1, {"learning.privacy.data": "private"}, ("verified",))],
     "contracts.sum_s": [Trial(100), Trial(100, {"protocol.exchange": "partitioned"}, ("verified",))],
     "protocol.arithmetic.name": [Trial("tolerant"), Trial("portable")],
     "protocol.arithmetic.device_classes": [Trial(2), Trial(2, TOLERANT)],
@@ -259,15 +260,15 @@ TRIALS = {
     "learning.loss.task": Trial("regression", OWN_LOSS),
     "learning.initial_weights": Trial("weights.npy"),
     "contracts.short_deadlines": [Trial("lengthen"), Trial("lengthen", {"contracts.commit_s": 1}, ("verified",))],
-    "contracts.absence": Trial("pause"),
-    "contracts.grace_percent": [Trial(25), Trial(25, {"contracts.absence": "pause"}, ("verified",))],
-    "contracts.least_grace_s": [Trial(9), Trial(9, GRACE, ("verified",))],
-    "contracts.work_s": [Trial(9), Trial(9, GRACE, ("verified",))],
+    "contracts.absence": Trial("pause", PENALISING),
+    "contracts.grace_percent": [Trial(50), Trial(50, PENALISING, ("verified",))],
+    "contracts.least_grace_s": [Trial(9), Trial(9, NO_GRACE, ("verified",))],
+    "contracts.work_s": [Trial(9), Trial(9, NO_GRACE, ("verified",))],
     "peers.portable_factor": [
         Trial(5),
         Trial(5, {"protocol.arithmetic.name": "portable"}, ("verified", "btard")),
     ],
-    "contracts.pause_s": [Trial(60), Trial(60, {"contracts.absence": "pause"}, ("verified",))],
+    "contracts.pause_s": [Trial(60), Trial(60, PENALISING, ("verified",))],
     "learning.worker_momentum": Trial(0.9),
     **below("learning.local_steps", ROUNDS, count=3, proximal=0.5, clip=0.01),
     **below("learning.local_steps.optimiser", ROUNDS, name="sgd", learning_rate=0.01, params={"beta": 0.1}),
@@ -288,7 +289,7 @@ TRIALS = {
         {"steps": 9}, {"learning.local_steps": {"count": 2, "optimiser": {"schedule": "cosine"}}}
     ),
     "learning.local_steps.moments": [
-        Trial("rescaled", ROUNDS),
+        Trial("rescaled", ROUNDS | {"protocol.replay_steps": 0}),  # else it would keep replays from being derived
         Trial("rescaled", {"learning.local_steps": {"count": 2, "optimiser": "adamw"}}),
     ],
     "learning.local_steps.stretches": [Trial(2, ROUNDS), Trial(2, ROUNDS | TOLERANT)],

@@ -11,13 +11,13 @@ from simdfl.scenario.contract_terms import threshold_percent
 
 def percent(*settings: str, peers: int = 10) -> int:
     """Return how many shares recover a secret among so many peers, %."""
-    return threshold_percent(
-        loads("name: x\nprotocol: {verification: sampled}\npeers: {count: 10}", "x", settings).scenario, peers
-    )
+    job = loads("name: x\ncontracts: {absence: penalise}\npeers: {count: 10}", "x", settings).scenario
+    return threshold_percent(job, peers)
 
 
 def test_a_dealing_holds_many_secrets_only_where_that_is_safe_and_possible() -> None:
     assert percent("contracts.assumed_byzantine=3") == 66
+    assert percent("contracts.absence=pause") == 50
     assert percent("contracts.assumed_byzantine=4", "protocol.validators=1") == 50
     assert [percent(peers=count) for count in (200, 201)] == [66, 50]
     assert percent("beacon.scheme=pvss_scrape") == percent("beacon.verification=on_chain") == 50

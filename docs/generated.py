@@ -52,6 +52,7 @@ from simdfl.protocols.node import Node
 from simdfl.results.metrics import columns
 from simdfl.results.text.plain_text import sections
 from simdfl.scenario.applicability import uses
+from simdfl.scenario.conflicts import CONFLICTS
 from simdfl.scenario.keys import schema_at
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sections import RuleConfig
@@ -299,6 +300,17 @@ def protocol_features() -> Iterator[str]:
         yield ""
 
 
+def conflicts() -> Iterator[str]:
+    """Yield the table of conflicts; mechanisms that fail for the same reason share a row."""
+    rows: dict[tuple[str, str, str], list[str]] = {}
+    for conflict in CONFLICTS:
+        row = conflict.condition.words, conflict.reason, conflict.cure.replace(" and ", "` and `")
+        rows.setdefault(row, []).append(conflict.mechanism.name)
+    yield "| mechanism | is impossible in a job | because | cure |\n| --- | --- | --- | --- |"
+    for (condition, reason, cure), mechanisms in rows.items():
+        yield f"| {', '.join(mechanisms)} | {condition} | {reason} | `{cure}` |"
+
+
 def names(*known: str) -> Iterator[str]:
     """Yield a list of names that have nothing to add."""
     yield ", ".join(f"`{name}`" for name in known) + "\n"
@@ -439,6 +451,7 @@ def notice_codes() -> Iterator[str]:
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "attacks": partial(entries, ADVERSARIES, cites_titles=False),
     "protocol features": protocol_features,
+    "conflicts": conflicts,
     "faults": partial(entries, FAULTS),
     "rules": partial(rules, RULES),
     "pre aggregators": partial(rules, PRE_AGGREGATORS),

@@ -98,6 +98,7 @@ def _local_steps(settings: JobSettings, model: Model, of_rules: Keywords) -> Loc
     else:
         keeps_moments = rounds.moments != "reset"
     dp = settings.learning.privacy.dp
+    has_poisson_batches = dp is not None and dp.unit == "sample"  # they have no last one
     return make_local_steps(
         rounds,
         model=model,
@@ -105,6 +106,5 @@ def _local_steps(settings: JobSettings, model: Model, of_rules: Keywords) -> Loc
         by_stretches=uses(traits, "learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant",
         rounds=protocol.steps,
         is_interpreted=model.is_portable,
-        keeps_only_batch=dp is not None and dp.unit == "sample",  # Poisson batches have no last one
-        **of_rules,
+        **{"keeps_only_batch": has_poisson_batches, **of_rules},
     )

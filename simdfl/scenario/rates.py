@@ -9,7 +9,7 @@ from simdfl.plugins.registry import is_own
 from simdfl.scenario.applicability import overlaps
 from simdfl.scenario.resolve.optimisers import ADAPTIVE, LEAST_SERVER_RATE, default_rate
 from simdfl.scenario.schema import Scenario
-from simdfl.scenario.sections import OptimiserConfig
+from simdfl.scenario.sections import LocalOptimiserConfig, OptimiserConfig
 
 OUTER, LOCAL = "learning.optimiser", "learning.local_steps.optimiser"
 
@@ -97,10 +97,12 @@ def _default_in(scenario: Scenario, key: str) -> float:
     return _share(scenario, key) * default_rate(scenario.model_dump(include={"learning"}), tuple(key.split(".")))
 
 
-def optimisers_of(scenario: Scenario) -> dict[str, Any]:
+def optimisers_of(scenario: Scenario) -> dict[str, OptimiserConfig | LocalOptimiserConfig]:
     """Return the sections of a scenario's optimisers by key, the one that sees gradients first."""
     rounds = scenario.learning.local_steps
-    return ({LOCAL: rounds.optimiser} if rounds else {}) | {OUTER: scenario.learning.optimiser}
+    if rounds is None:
+        return {OUTER: scenario.learning.optimiser}
+    return {LOCAL: rounds.optimiser, OUTER: scenario.learning.optimiser}
 
 
 def optimisers_unlike(baseline: Scenario, scenario: Scenario) -> dict[str, Any]:
@@ -137,11 +139,12 @@ def unusable_rates(scenario: Scenario) -> Iterator[Notice]:
             yield Notice(f"{rate_key} is {rate:g}, {why}", "unusable_rate", rate_key)
 
 
-def _peak_rate(optimiser: Any) -> float:
+def _peak_rate(optimiser: OptimiserConfig | LocalOptimiserConfig) -> float:
     """Return an optimiser's highest rate; 0 if a user's code sets the rates."""
     schedule = optimiser.schedule
     if is_own(schedule.name):
         return 0.0
     factors = schedule.params.get("factors")
-    are_numbers = isinstance(factors, list) and all(isinstance(factor, int | float) for factor in factors)
-    return float(optimiser.learning_rate * (max(factors, default=1) if are_numbers else 1))
+    if isinstance(factors, list) and all(isinstance(factor, int | float) for factor in factors):
+        return float(optimiser.learning_rate * max(factors, default=1))
+    return optimiser.learning_rate

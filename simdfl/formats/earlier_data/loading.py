@@ -28,6 +28,7 @@ from simdfl.learning.own_sources import is_own_jax_model
 from simdfl.learning.partitioning.peer_data import count_holders, load_named, scales_targets, user_column
 from simdfl.plugins.registry import find, is_own
 from simdfl.rng import Rng
+from simdfl.scenario.sections import Learning
 
 FILE_READERS: dict[str, Callable[[StoredRun, Params], Dataset]] = {
     "table": tables.read_table_files,
@@ -43,7 +44,7 @@ FILE_READERS: dict[str, Callable[[StoredRun, Params], Dataset]] = {
 @reading_data()
 @guessing()
 def load_stored_samples(
-    revision: str, section: Any, n_peers: int, rng: Rng, classes: bool, byzantine: Collection[int]
+    revision: str, section: Learning, n_peers: int, rng: Rng, classes: bool, byzantine: Collection[int]
 ) -> Dataset:
     """Return what :func:`~simdfl.learning.partitioning.peer_data.load_samples` did under a revision."""
     name, params = section.dataset.name, section.dataset.params

@@ -32,6 +32,7 @@ from simdfl.learning.optimisation.optimisers import make_optimiser
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
 from simdfl.rng import Rng
+from simdfl.scenario.contract_terms import name_run
 from simdfl.scenario.from_python import load_given
 from simdfl.scenario.sections.learning import LocalStepsConfig
 from simdfl.simulation.setups.verified import manifest
@@ -49,6 +50,12 @@ AROUND_TORCH = EXACT_ROLLBACKS, AS_IN_TORCH
 @pytest.fixture
 def nn():
     return pytest.importorskip("torch").nn
+
+
+def sign_as(revision, monkeypatch):
+    """Let new runs name an earlier revision, and have the chain in their name as its runs did."""
+    monkeypatch.setattr(manifest, "REVISION", revision)
+    monkeypatch.setattr(manifest, "name_run", partial(name_run, chain="app_chain"))
 
 
 def local_steps_of(revision):
@@ -120,7 +127,7 @@ def test_runs_with_a_users_optimisers_are_audited_as_they_were_made(tmp_path, mo
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
     build = import_module("simdfl.scenario.learner")
     for revision in AROUND_LIBRARIES:
-        monkeypatch.setattr(manifest, "REVISION", revision)
+        sign_as(revision, monkeypatch)
         monkeypatch.setattr(build, "make_optimiser", partial(make_optimiser, **Rules(revision).of_optimisers))
         monkeypatch.setattr(build, "make_local_steps", local_steps_of(revision))
         run = simdfl.simulate(settings | {"learning.bind_code": True}, baselines=False)
@@ -227,7 +234,7 @@ def test_a_run_with_the_former_adam_and_a_peers_only_batch_passes_its_audit(tmp_
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)
     losses = set()
     for revision in AROUND_RIGHT_RESULTS:
-        monkeypatch.setattr(manifest, "REVISION", revision)
+        sign_as(revision, monkeypatch)
         monkeypatch.setattr("simdfl.scenario.learner.make_local_steps", local_steps_of(revision))
         run = simdfl.simulate(settings, baselines=False)
         losses.add(run.figures["loss"])

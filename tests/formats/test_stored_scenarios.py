@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 import simdfl
+from simdfl.auditing.published import open_published
 from simdfl.formats import old_keys
 from simdfl.formats.manifests import upgraded
 from simdfl.formats.revisions import SPARE_STEPS
@@ -43,7 +44,9 @@ def test_a_stored_scenario_loads_and_takes_no_default_of_today(file):
 
 
 @pytest.mark.extended
-def test_the_scenario_of_release_0_9_gives_its_weights_again():
+def test_with_its_draws_the_scenario_of_release_0_9_gives_its_weights_again(monkeypatch):
+    stored = open_published(LAST.parent)
+    monkeypatch.setattr("simdfl.simulation.setups.verified.manifest.name_run", lambda *_: stored.terms.run)
     assert build(load(LAST).scenario).run().params.tolist() == np.load(LAST.parent / "model.npy").tolist()
 
 

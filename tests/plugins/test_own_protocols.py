@@ -97,7 +97,8 @@ def test_every_shipped_protocol_has_a_setup_with_its_traits():
     for name, declared in SHIPPED.items():  # of a shipped node, more is known than its class says
         derived = SETUPS[name].traits
         if issubclass(SETUPS[name], Node):
-            used = {"keys": derived.keys & declared.keys, "decisions": derived.decisions & declared.decisions}
+            used = {"decisions": derived.decisions & declared.decisions}
+            used["broadcasts"] = derived.broadcasts and declared.broadcasts
             known = {
                 key: getattr(declared, key) for key in ("sends", "only_store", "peer_steps_per_s", "keeps_sums")
             }

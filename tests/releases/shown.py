@@ -7,6 +7,7 @@ import argparse
 import inspect
 import json
 import re
+from annotationlib import Format
 from pathlib import Path
 from pkgutil import resolve_name
 
@@ -116,7 +117,11 @@ def described(name):
     function = thing.__init__ if inspect.isclass(thing) else thing
     if not inspect.isfunction(function):
         return
-    parameters = [one for one in inspect.signature(function).parameters.values() if one.name != "self"]
+    parameters = [
+        one
+        for one in inspect.signature(function, annotation_format=Format.FORWARDREF).parameters.values()
+        if one.name != "self"
+    ]
     for index, parameter in enumerate(parameters):
         if parameter.kind in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
             yield f"python {name} {parameter.name}"

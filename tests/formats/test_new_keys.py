@@ -22,11 +22,12 @@ from simdfl.scenario.marks import fields_by_key, is_within
 ROOT = Path(__file__).parents[2]
 RELEASES = ROOT / "tests/releases"
 FIELDS = """
-from simdfl.scenario.marks import FOR_CHAINS, MUST_ACT, Formerly
+from simdfl.scenario.marks import FOR_CHAINS, MUST_ACT, UNDECLARED, Formerly
 
 class Learning(Section):
     for_all: Annotated[int, MUST_ACT, Formerly(1)] = Field(default=3, description="A new key.")
     for_chains: Annotated[int, FOR_CHAINS, MUST_ACT, Formerly(2)] = Field(default=4, description="Another.")
+    undeclared: Annotated[int, UNDECLARED, Formerly(7)] = Field(default=8, description="No manifest gets it.")
 """
 NEW_REVISION = "99.0.0.dev0"
 WRITE_SCHEMA = "from simdfl.scenario.schema import *; SCHEMA_FILE.write_text(schema_text(), 'utf-8')"
@@ -39,7 +40,7 @@ def replace_in(file, old, new):
 
 
 @pytest.mark.extended
-def test_two_new_keys_need_only_their_fields_and_a_revision(tmp_path):
+def test_new_keys_need_only_their_fields_and_a_revision(tmp_path):
     for folder in ("simdfl", "scenarios"):
         shutil.copytree(ROOT / folder, tmp_path / folder)
     replace_in(tmp_path / "simdfl/scenario/sections/learning.py", "class Learning(Section):\n", FIELDS)

@@ -1,4 +1,4 @@
-"""Print what simdfl does with the two keys that ``test_new_keys.py`` has added to a copy of it."""
+"""Print what simdfl does with the keys that ``test_new_keys.py`` has added to a copy of it."""
 
 import json
 import sys

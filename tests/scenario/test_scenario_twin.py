@@ -74,3 +74,17 @@ def test_unasked_it_runs_for_small_jobs_that_verify(sections, unasked):
 def test_all_reduce_does_not_inherit_the_parameters_of_another_protocol():
     scenario = Scenario(name="x", protocol={"name": "secure_aggregation", "params": {"bucket_size": 4}})
     assert unverified_twin(scenario).protocol.params == {}
+
+
+@pytest.mark.parametrize(
+    ("protocol", "compression", "period"),
+    [
+        ({"steps": 9}, "top_k", 8),
+        ({"steps": 8}, "top_k", 0),
+        ({"replay_steps": 4}, "int8", 0),
+        ({"name": "parameter_server", "replay_steps": 4}, "top_k", 0),
+    ],
+)
+def test_the_twin_restarts_its_state_only_where_the_scenario_does_within_its_steps(protocol, compression, period):
+    twin = unverified_twin(scenario(protocol=protocol, learning={"compression": {"name": compression}}))
+    assert twin.protocol.replay_steps == period

@@ -76,7 +76,7 @@ def _graph_agrees(graph: nx.Graph, part: str, scenario: Scenario) -> bool:
 
 
 def _has_latency_throughout(graph: nx.Graph, latency_ms: float | None) -> bool:
-    latencies_s = [seconds for _, _, seconds in graph.edges(data=LATENCY) if seconds is not None]
+    latencies_s = nx.get_edge_attributes(graph, LATENCY).values()
     return latency_ms is not None and all(isclose(seconds * 1000, latency_ms) for seconds in latencies_s)
 
 

@@ -1,6 +1,6 @@
 """From the settings of a run that was stored before ``RIGHT_RESULTS`` to its data set."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -47,7 +47,8 @@ def load_stored_samples(
     revision: str, section: Learning, n_peers: int, rng: Rng, classes: bool, byzantine: Collection[int]
 ) -> Dataset:
     """Return what :func:`~simdfl.learning.partitioning.peer_data.load_samples` did under a revision."""
-    name, params = section.dataset.name, section.dataset.params
+    name = section.dataset.name
+    params: Mapping[str, Any] = section.dataset.params
     if not is_before(revision, AS_MEANT) and (is_own(name) or name not in ("text", "tokens")):
         return replace(load_named(section, n_peers, rng, classes, byzantine, shape=_in_form), weights=None)
     if not is_own(name) and name not in FILE_READERS:

@@ -47,10 +47,10 @@ def unsteady(monkeypatch):
     [
         ("protocol.name=verified",),
         ("protocol.name=btard",),
-        ("learning.local_steps={count: 2, optimiser: adamw}",),
+        ("learning.local_steps={count: 2, optimiser: adamw, moments: reset}",),
     ],
 )
-def test_validators_see_the_first_bits(unsteady, changes):
+def test_checkers_and_validators_see_the_first_bits(unsteady, changes):
     unsteady()
     world = build_small(*changes, "protocol.steps=4")
     result = world.run()
@@ -60,7 +60,7 @@ def test_validators_see_the_first_bits(unsteady, changes):
 
 def test_byzantine_peers_are_still_banned_and_the_audit_blames_the_device(unsteady, tmp_path):
     unsteady()
-    world = build_small(attack("sign_flip", 2), "protocol.validators=3", "contracts.assumed_byzantine=2")
+    world = build_small(attack("sign_flip", 2), "contracts.assumed_byzantine=2")
     result = world.run()
     assert result.removals
     assert not {removal["peer"] for removal in result.removals} & world.honest

@@ -20,6 +20,7 @@ from simdfl.protocols.verified.beacon.foresight import Foresight
 from simdfl.scenario import load
 from simdfl.simulation import RunResult, World, build
 from simdfl.studies.cells import SETTINGS, Setting
+from tests.support.draws import search
 from tests.support.small_runs import CHANNEL, build_small, events
 
 START, NEVER = 2, 10_000
@@ -223,8 +224,7 @@ def cases():
 @pytest.mark.parametrize("name", list(cases()))
 def test_it_has_an_effect_that_its_control_lacks(name: str) -> None:
     seeds = range(1, 41) if name in NEED_A_LUCKY_DRAW else [1]
-    seed = next((seed for seed in seeds if has_acted(play(name, seed))), None)
-    assert seed is not None
+    seed = search(lambda seed: seed, lambda seed: has_acted(play(name, seed)), among=seeds)
     attacked, control = play(name, seed), play(name, seed, is_control=True)
     assert name in (*FAULTS, *COVER_IN_VOTES) or not has_acted(control)
     assert name in END_THE_JOB or attacked.result.completed == control.result.completed

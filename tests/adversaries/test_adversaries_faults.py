@@ -11,6 +11,7 @@ from simdfl.peers.behaviour import Behaviour, Byzantine
 from simdfl.scenario import loads
 from simdfl.simulation import RunResult, World, build
 from simdfl.testing import make_turn
+from tests.support.small_runs import PENALISING
 
 RUN = """
 name: late
@@ -150,7 +151,7 @@ def test_groups_that_cannot_be_are_one_sentence(override, sentence):
 
 
 VERIFIED = (
-    "protocol.verification=sampled",
+    PENALISING,
     "contracts={deal_s: 22, commit_s: 24, probation_steps: 2}",
     "beacon.group=ideal",
     "protocol.steps=36",

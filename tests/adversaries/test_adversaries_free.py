@@ -13,12 +13,14 @@ from simdfl.peers.behaviour import Byzantine
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.contract_state import state_digest
+from tests.support.draws import always_check
+from tests.support.small_runs import ONE_VALIDATOR, liars_of
 
 WORLD = """
 name: free
 topology: {name: complete}
 peers: {count: 6}
-protocol: {verification: sampled, steps: 4, validators: 1}
+protocol: {steps: 4}
 beacon: {group: ideal}
 learning: {dataset: {name: synthetic, params: {n_train: 200, n_test: 50, dim: 4, n_classes: 3}},
   model: {name: logistic}, batch_size: 4, evaluate_every: 100}
@@ -192,6 +194,9 @@ def test_the_deserter_of_the_page_leaves_when_an_accomplice_is_banned(tmp_path, 
     (tmp_path / "deserters.py").write_text(example, encoding="utf-8")
     monkeypatch.syspath_prepend(str(tmp_path))
     liars = "adversaries=[{name: 'deserters:Deserter', count: 3}]"
-    world = build(loads(WORLD, "free", [liars, "peers.count=10", "protocol.steps=12"], seed=3).scenario)
+    world = build(
+        loads(WORLD, "free", [liars, *ONE_VALIDATOR, "peers.count=10", "protocol.steps=12"], seed=3).scenario
+    )
+    always_check(monkeypatch, {min(liars_of(world))})
     first = next(row["peer"] for row in world.run().removals if row["kind"] == "banned")
     assert set(left(world)) == set(range(10)) - world.honest - {first}

@@ -15,10 +15,11 @@ from simdfl.simulation import RunResult, World, build
 from simdfl.simulation.assembly.turns import make_changes
 from simdfl.testing import make_coalition, make_turn
 from tests.support.conservation import check_conservation
+from tests.support.small_runs import ONE_VALIDATOR
 
 RUN = """
 name: turning
-protocol: {verification: sampled, steps: 3, validators: 1}
+protocol: {steps: 3}
 peers: {count: 14}
 topology: {name: complete}
 beacon: {group: ideal}
@@ -182,7 +183,8 @@ def test_turns_that_make_no_sense_are_refused(turns, sentence):
     ],
 )
 def test_liars_who_could_steer_the_job_are_refused(peers, names, index):
-    scenario = loads(RUN, "turning", [f"peers.count={peers}", turning(*names)]).scenario
+    """The validator is no contributor."""
+    scenario = loads(RUN, "turning", [*ONE_VALIDATOR, f"peers.count={peers}", turning(*names)]).scenario
     if index is None:
         build(scenario)
         return

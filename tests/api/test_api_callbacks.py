@@ -8,7 +8,7 @@ import pytest
 
 import simdfl
 from simdfl.execution.callbacks import Evaluation
-from tests.support.small_runs import build_small
+from tests.support.small_runs import NO_REPEATS, build_small
 
 SWEEPS_PAGE = Path(__file__).parents[2] / "docs" / "run" / "sweeps.md"
 SMALL = {"protocol.steps": 6, "learning.model.name": "logistic", "learning.evaluate_every": 2}
@@ -61,7 +61,7 @@ SLOW_AND_CRASHING = (
         ("parameter_server", [PRIVATE, "protocol.participation=0.4"], set()),
         ("all_reduce", [SLOW_DOWNLINK], set()),
         ("all_reduce", [CRASHING], set()),
-        ("verified", ["adversaries=[{name: sign_flip, count: 2}]", CRASHING], set()),
+        ("verified", ["adversaries=[{name: sign_flip, count: 2}]", CRASHING, NO_REPEATS], set()),
         ("verified", [LATE], LOGGED - {"epsilon"}),
         ("gossip_sgd", [PRIVATE, LATE], set()),
         ("async_gossip", SLOW_AND_CRASHING, LOGGED - {"epsilon"}),

@@ -15,6 +15,7 @@ from simdfl.protocols.node import Node
 from simdfl.scenario.twin import unverified_twin
 from spec.checker import derive
 from tests.support.audited_run import audit_with_head, build_run, left_open, run_once
+from tests.support.small_runs import NO_ROLLBACKS
 
 pytestmark = pytest.mark.extended
 DIGITS = ("learning.dataset.name=digits", "protocol.steps=3", "protocol.arithmetic.name=portable")
@@ -29,7 +30,7 @@ def crop_and_noise(key, image, deviation=0.05):
 
 @pytest.mark.parametrize("more", [(), pytest.param((ROUNDS,), marks=pytest.mark.slow)])
 def test_a_portable_run_is_clean_at_level_2_and_the_specification_gives_its_weights(more, tmp_path):
-    result = run_once(*DIGITS, CROP_FLIP, *more)
+    result = run_once(*DIGITS, CROP_FLIP, NO_ROLLBACKS, *more)  # the specification covers none
     assert audit_with_head(tmp_path / "run", result).verdict == "clean"
     assert derive(tmp_path / "run").weights.tobytes() == result.params.tobytes()
 

@@ -17,11 +17,12 @@ from simdfl.auditing.inspection import Request, inspect
 from simdfl.results.storage.publication import write_publication
 from simdfl.scenario import loads
 from simdfl.simulation import World, build
+from tests.support.small_runs import SAMPLED
 
 STEPS = 100
 TEXT = f"""
 name: chosen
-protocol: {{verification: sampled, steps: {STEPS}, validators: 3}}
+protocol: {{steps: {STEPS}, validators: 3}}
 peers: {{count: 7}}
 topology: {{name: complete}}
 membership: [{{count: 1, join_step: 1000}}]  # invited, and never comes
@@ -64,7 +65,7 @@ def test_grinding_the_beacon_so_that_no_gradient_is_checked_is_a_violation(tmp_p
 
     The audit must still expect the detections of fair sampling.
     """
-    world = build(loads(TEXT, "chosen", ()).scenario)
+    world = build(loads(TEXT, "chosen", (SAMPLED,)).scenario)
     six = [peer for peer in range(7) if peer not in world.job.terms.latecomers]
     choose_outputs(world, six)
     world.peers[six[0]].behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - turn.step % 2 / 2)
@@ -84,7 +85,9 @@ def test_the_audit_recomputes_the_number_of_validators_that_the_contracts_sample
     """It depends on the number of peers and on the Byzantine bound, which a ban lowers and a newcomer raises."""
     job = ("peers.count=9", "protocol.steps=22", "protocol.validators=4", "contracts.assumed_byzantine=2")
     cheap = ("beacon={group: ideal, epoch_outputs: 4}", "membership=[{count: 1, join_step: 8}]")
-    world = build(loads(TEXT, "chosen", (*job, *cheap, "adversaries=[{name: sign_flip, count: 1}]")).scenario)
+    world = build(
+        loads(TEXT, "chosen", (SAMPLED, *job, *cheap, "adversaries=[{name: sign_flip, count: 1}]")).scenario
+    )
     with patch("contracts_model.ledger.draw_validators", wraps=draw_validators) as draw:
         result = world.run()
     facts = Facts()

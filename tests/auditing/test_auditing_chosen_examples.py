@@ -15,7 +15,7 @@ from simdfl.simulation import build
 from tests.support.audited_run import COMMIT_S, audit, build_run, left_open, publish, run_once
 from tests.support.small_runs import ONE_VALIDATOR
 
-ALL_ARE_NEEDED = ("peers.count=6", "protocol.validators=1", "contracts.assumed_byzantine=2")
+ALL_ARE_NEEDED = (*ONE_VALIDATOR, "peers.count=6", "contracts.assumed_byzantine=2")
 """Five peers contribute, and a step needs five gradients. So who sends its own to nobody need not even rest."""
 
 
@@ -25,9 +25,7 @@ def test_the_audit_is_inconclusive_if_every_batch_with_one_class_is_skipped(tmp_
 
     The audit must report `excluded_gradients`.
     """
-    world = build(
-        load("quick", [*ONE_VALIDATOR, *ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=40"]).scenario
-    )
+    world = build(load("quick", [*ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=40"]).scenario)
     labels, history = world.training.engine.dataset.y_train, world.chain.history
 
     def has_no_eight(turn: Turn, receiver: int) -> bool:
@@ -72,7 +70,7 @@ def test_a_gradient_that_was_due_but_never_committed_counts_as_excluded(tmp_path
 @pytest.mark.slow
 def test_missing_gradients_count_as_excluded_even_if_their_contributors_are_banned_later(tmp_path: Path) -> None:
     """For 30 steps, only five of 15 gradients arrive. Later bans for withheld secrets must not hide that."""
-    job = ("peers.count=16", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=44")
+    job = (*ONE_VALIDATOR, "peers.count=16", "contracts.assumed_byzantine=2", "protocol.steps=44")
     world = build_run(*job, "beacon.scheme=commit_reveal", "beacon.epoch_outputs=50")
     for peer in world.peers:
         peer.behaviour.delay_s = lambda turn: (
@@ -88,7 +86,7 @@ def test_missing_gradients_count_as_excluded_even_if_their_contributors_are_bann
 
 def test_the_gradient_of_a_peer_banned_during_the_step_counts_as_excluded(tmp_path: Path) -> None:
     """Batch selection: a Byzantine peer can provoke its ban after seeing its batch."""
-    world = build_run("adversaries=[{name: sign_flip, count: 1}]", "protocol.steps=24", "protocol.validators=2")
+    world = build_run("adversaries=[{name: sign_flip, count: 1}]", "protocol.steps=24")
     outcome, history = audit(publish(tmp_path / "run", world.run())), world.chain.history
     [liar] = history.banned
     last = max(step for step, at_work in history.at_work.items() if liar in at_work)

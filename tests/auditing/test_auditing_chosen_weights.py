@@ -17,7 +17,7 @@ from simdfl.results.storage.publication import write_records
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, left_open, publish
-from tests.support.small_runs import SAMPLING
+from tests.support.small_runs import BARE, SAMPLED, UNCHECKED
 
 MARK = [0, 8, 16, 24, 32, 40, 48, 56]
 """The left edge of a digit, which is nearly always black."""
@@ -78,8 +78,8 @@ def test_the_audit_flags_forged_updates_that_install_chosen_weights(
     the weights, seems small. The audit must report a large effect and `unpublished_gradient`.
     """
     steps, radius, liars = 70, 1e-4, {0, 1, 2, 3}
-    settings = (f"protocol.steps={steps}", f"protocol.clip_radius={radius}", "seed=2")
-    world = build(loads(SAMPLING, "x", settings).scenario)
+    settings = (f"protocol.steps={steps}", f"protocol.clip_radius={radius}")
+    world = build(loads(BARE, "x", (*UNCHECKED, *settings)).scenario)
     target, unit, history = other_model(world, ~unit_zero()), unit_zero(), world.chain.history
     honest, forged = Job.aggregate, {}
 
@@ -134,7 +134,16 @@ def test_a_forged_last_update_is_not_derived_under_default_settings(
     any aggregate.
     """
     steps, liars, load = 100, set(range(32)), 52.0
-    world = build(loads(SAMPLING, "x", ("peers.count=100",)).scenario)
+    world = build(
+        loads(
+            BARE,
+            "x",
+            (
+                SAMPLED,
+                "peers.count=100",
+            ),
+        ).scenario
+    )
     for peer in world.peers[66:]:
         peer.membership.enter_job = lambda: iter(())
     history, honest, forged = world.chain.history, Job.aggregate, {}
@@ -229,7 +238,7 @@ def test_weight_decay_does_not_mask_the_effect_of_invalid_gradients(tmp_path: Pa
         "learning.optimiser.params={decay: 0.01}",
         "learning.model.params={hidden: [256]}",
     )
-    world = build(loads(SAMPLING, "x", settings).scenario)
+    world = build(loads(BARE, "x", (*UNCHECKED, *settings)).scenario)
     target = other_model(world, np.ones(world.training.n_parameters, bool))
     target = 3.0 * target / np.linalg.norm(target)
     steer(world, {0, 1, 2, 3}, target, 4, 0.01)

@@ -24,6 +24,7 @@ from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
 from simdfl.support.canonical import canonical_json
 from tests.support.audited_run import Forger, audit, publish, run_once
+from tests.support.small_runs import UNCHECKED
 
 
 def test_the_reports_first_line_names_the_verdict_the_audit_level_and_the_chain_head(
@@ -34,7 +35,7 @@ def test_the_reports_first_line_names_the_verdict_the_audit_level_and_the_chain_
     said = capsys.readouterr().out
     verdict, _, unchecked = said.splitlines()[0].partition(". ")
     assert verdict == f"CONSISTENT at level 0, chain head {head}"
-    assert "38 of 38 gradients" in unchecked
+    assert "48 of 48 gradients" in unchecked
     assert "--level 2" in unchecked
     assert WARNINGS["toy group"] in said
     assert main(["audit", "--level", "0", str(run_folder)]) == 0
@@ -263,7 +264,7 @@ def test_the_certificate_of_a_sampling_audit_says_how_many_steps_were_recomputed
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Readers must not take the invalid gradients of the sampled steps for all that the run has."""
-    result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
+    result = run_once(*UNCHECKED, "adversaries=[{name: wrong_batch, count: 1}]")
     certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
     (tmp_path / "certificate.json").write_text(as_file(certificate))
     assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 3
@@ -274,7 +275,7 @@ def test_a_certificate_of_a_run_with_invalid_gradients_never_passes_as_clean(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """It gives exit status 3, and is refused if an auditor signs it with the verdict `clean`."""
-    result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
+    result = run_once(*UNCHECKED, "adversaries=[{name: wrong_batch, count: 1}]")
     folder, key, file = publish(tmp_path / "run", result), tmp_path / "key", tmp_path / "run.certificate.json"
     key.write_text("12" * 32)
     assert main(["audit", str(folder), "--level", "2", "--certify", str(key)]) == 3
@@ -404,7 +405,7 @@ def test_a_certificate_with_a_lone_carriage_return_is_refused(run_folder: Path, 
 def test_swapping_the_published_weights_does_not_change_the_reported_effect_of_invalid_gradients(
     tmp_path: Path,
 ) -> None:
-    result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
+    result = run_once(*UNCHECKED, "adversaries=[{name: wrong_batch, count: 1}]")
     folder = publish(tmp_path / "run", result)
     before = audit(folder, 2)
     np.save(folder / "model.npy", np.zeros_like(np.load(folder / "model.npy")))

@@ -16,7 +16,7 @@ from tests.support.audited_run import audit, left_open
 
 TEXT = """
 name: text
-protocol: {{verification: sampled, steps: 2, validators: 1}}
+protocol: {{steps: 2}}
 peers: {{count: 4}}
 topology: {{name: complete}}
 beacon: {{group: ideal}}

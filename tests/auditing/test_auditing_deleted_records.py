@@ -18,7 +18,8 @@ from simdfl.results.storage.publication import write_records
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, build_run, found, left_open, publish
-from tests.support.small_runs import SAMPLING
+from tests.support.draws import always_check, never_draw, script_draws
+from tests.support.small_runs import BARE, ONE_VALIDATOR, SAMPLED
 
 LIAR = "adversaries=[{name: sign_flip, peers: [0]}]"
 TOP_K = "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}"
@@ -37,7 +38,16 @@ def test_deleting_an_invalid_gradient_does_not_excuse_colluding_validators_when_
 
     No majority commits to weights before the end, so the audit cannot confirm the weights after that step.
     """
-    world = build(loads(SAMPLING, "x", ("adversaries=[{name: wrong_batch, peers: [0]}]",)).scenario)
+    world = build(
+        loads(
+            BARE,
+            "x",
+            (
+                SAMPLED,
+                "adversaries=[{name: wrong_batch, peers: [0]}]",
+            ),
+        ).scenario
+    )
     let_all_pass(world)
 
     def name_nothing(peer: int, submit: Any, *call: Any, **more: Any) -> Any:
@@ -58,7 +68,11 @@ def test_deleting_an_invalid_gradient_does_not_excuse_colluding_validators_when_
 def test_deleting_residuals_does_not_excuse_validators_that_approved_invalid_gradients(tmp_path: Path) -> None:
     """Anybody can delete error-feedback residuals, without a key. The audit must still not accept the run."""
     world = build_run(
-        "adversaries=[{name: wrong_batch, peers: [0]}]", "protocol.steps=14", "protocol.validators=3", TOP_K
+        SAMPLED,
+        "adversaries=[{name: wrong_batch, peers: [0]}]",
+        "protocol.steps=14",
+        "protocol.validators=3",
+        TOP_K,
     )
     let_all_pass(world)
     result = world.run()
@@ -75,7 +89,7 @@ def test_voters_that_acquit_an_invalid_gradient_count_as_byzantine(
     convicts_accuser: bool, tmp_path: Path
 ) -> None:
     """Half of the voters acquit, so nobody is banned. The audit must report `too_many_byzantine`."""
-    world = build(loads(SAMPLING, "x", (LIAR, "protocol.steps=60")).scenario)
+    world = build(loads(BARE, "x", (SAMPLED, LIAR, "protocol.steps=60")).scenario)
     for peer in world.peers[:8]:
         peer.behaviour.votes = lambda case, guilty: [case["accuser"]] * convicts_accuser
     result = world.run()
@@ -87,7 +101,7 @@ def test_voters_that_acquit_an_invalid_gradient_count_as_byzantine(
 
 def test_a_ban_before_the_first_step_does_not_suppress_the_warning_about_low_stakes(tmp_path: Path) -> None:
     """After the ban only 2b + 1 peers work, but gradients are still validated, so the stake still matters."""
-    job = ("contracts.deposit_wei=1", "contracts.assumed_byzantine=3", "protocol.validators=1")
+    job = ("contracts.deposit_wei=1", "contracts.assumed_byzantine=3", *ONE_VALIDATOR)
     for more in ((), ("adversaries=[{name: invalid_dealing, count: 1}]",)):
         outcome = audit(publish(tmp_path / str(len(more)), build_run(*job, *more).run()), 2)
         assert outcome.verdict == "clean"
@@ -104,10 +118,11 @@ def test_deleting_residuals_cannot_get_an_honest_peer_named_for_invalid_gradient
     assert {one["maker"] for one in as_record(outcome)["exceptions"]} == {None}
 
 
-def leave_behind(victim: int, step: int, *more: str) -> Any:
+def leave_behind(patch: pytest.MonkeyPatch, victim: int, step: int, *more: str) -> Any:
     """Return a world in which all but the victim leave peer 0's gradient of one step out of the aggregate."""
     lie = f"adversaries=[{{name: sign_flip, peers: [0], start_step: {step}, stop_step: {step + 1}}}]"
-    world = build(loads(SAMPLING, "x", (lie, *more)).scenario)
+    world = build(loads(BARE, "x", (SAMPLED, lie, *more)).scenario)
+    script_draws(patch, lambda draw: draw.validator != 0)
     world.observer._honest -= {victim}  # the majority publishes the run
 
     def update(peer: Any, true: Any, record: Any) -> Any:
@@ -138,13 +153,15 @@ def audit_without_the_lie(world: Any, tmp_path: Path) -> Any:
 
 
 @pytest.mark.slow
-def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_validator_banned(tmp_path: Path) -> None:
+def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_validator_banned(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The majority applies a forged update and deletes the evidence.
 
     The one honest peer then has other weights, challenges a gradient, and is banned for a false accusation.
     """
     victim = 7
-    world = leave_behind(victim, 3, "protocol.steps=40")
+    world = leave_behind(monkeypatch, victim, 3, "protocol.steps=40")
     for peer in world.peers:
         if peer.index != victim:
             peer.behaviour.attests = lambda turn, target, is_right: target == victim or is_right
@@ -154,13 +171,16 @@ def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_validator_banne
 
 
 @pytest.mark.slow
-def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_peers_stake_frozen(tmp_path: Path) -> None:
+def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_peers_stake_frozen(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The majority applies a forged update and challenges the one honest peer in the last step.
 
     Its voters claim to lack evidence, although this job needs none.
     """
     victim, steps = 7, 21
-    world = leave_behind(victim, steps - 2, f"protocol.steps={steps}")
+    world = leave_behind(monkeypatch, victim, steps - 2, f"protocol.steps={steps}")
+    never_draw(monkeypatch, {0, victim})
 
     def accuse(block: Any) -> None:
         if any(event.name == "StepOpened" and event.fields["step"] == steps for event in block.events):
@@ -177,9 +197,11 @@ def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_peers_stake_fro
 
 
 @pytest.mark.slow
-def test_an_honest_peer_banned_after_a_forged_update_is_not_named_by_the_audit(tmp_path: Path) -> None:
+def test_an_honest_peer_banned_after_a_forged_update_is_not_named_by_the_audit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """It alone applies the true update, so its later gradients seem invalid to the majority."""
-    outcome = audit_without_the_lie(leave_behind(7, 3, "protocol.steps=40"), tmp_path)
+    outcome = audit_without_the_lie(leave_behind(monkeypatch, 7, 3, "protocol.steps=40"), tmp_path)
     assert 7 in outcome.banned
     assert not outcome.is_derived
     assert 7 not in {one["maker"] for one in as_record(outcome)["exceptions"]}
@@ -194,12 +216,13 @@ def test_an_honest_peer_banned_after_a_forged_update_is_not_named_by_the_audit(t
     ],
 )
 def test_banning_a_peer_for_an_oversized_gradient_is_no_violation_in_tolerant_arithmetic(
-    more: tuple[str, ...], tmp_path: Path
+    more: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Honest devices limit a gradient to 65,504, but the auditor does not.
 
     A Byzantine peer sends the auditor's version, and is rightly banned.
     """
+    always_check(monkeypatch, {3})
     world = build_run("protocol.arithmetic.name=tolerant", "protocol.steps=12", "protocol.validators=3", *more)
     job, liar = world.job, world.peers[3]
 
@@ -214,13 +237,15 @@ def test_banning_a_peer_for_an_oversized_gradient_is_no_violation_in_tolerant_ar
 
 
 @pytest.mark.slow
-def test_level_1_names_no_honest_peer_whose_weights_differ_after_a_forged_update(tmp_path: Path) -> None:
+def test_level_1_names_no_honest_peer_whose_weights_differ_after_a_forged_update(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """An audit that recomputes only sampled steps (level 1) must not blame the victim of a forged update.
 
     The forged step may be outside the sample, but the victim has committed to its own weights.
     """
     victim = 7
-    result = leave_behind(victim, 3, "protocol.steps=100").run()
+    result = leave_behind(monkeypatch, victim, 3, "protocol.steps=100").run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
     outcomes = [inspect(Request(folder, 1, coin=coin, head=head)) for coin in range(4)]
     assert {outcome.verdict for outcome in outcomes} == {"violation", "not derived"}
@@ -229,7 +254,7 @@ def test_level_1_names_no_honest_peer_whose_weights_differ_after_a_forged_update
 
 @pytest.mark.slow
 def test_a_full_audit_blames_no_honest_newcomer_whose_weights_differ_after_a_forged_update(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A peer on probation commits to no weights, so the chain does not show that it has other ones."""
     step = 4
@@ -237,9 +262,9 @@ def test_a_full_audit_blames_no_honest_newcomer_whose_weights_differ_after_a_for
         *("protocol.steps=9", "contracts.probation_steps=20", "membership=[{count: 1, join_step: 1}]", "seed=3"),
         "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
     )
-    victim = build(loads(SAMPLING, "x", (*more, "adversaries=[{name: sign_flip, peers: [0]}]")).scenario)
+    victim = build(loads(BARE, "x", (SAMPLED, *more, "adversaries=[{name: sign_flip, peers: [0]}]")).scenario)
     victim = victim.job.terms.latecomers[0]
-    world = leave_behind(victim, step, *more)
+    world = leave_behind(monkeypatch, victim, step, *more)
     assert world.job.terms.latecomers == (victim,)
 
     def name_nothing(peer: int, submit: Any, *call: Any, **rest: Any) -> Any:

@@ -39,6 +39,8 @@ from tests.support.audited_run import (
     run_once,
     signed,
 )
+from tests.support.draws import always_check, always_validate
+from tests.support.small_runs import NO_ROLLBACKS, PENALISING, SAMPLED, UNCHECKED
 
 WANTED = 50.0
 
@@ -99,7 +101,7 @@ def test_a_forged_aggregate_fails_the_audit_even_if_one_of_its_gradients_is_unpu
 
     monkeypatch.setattr(Job, "aggregate", aggregate)
     liars = f"adversaries=[{{name: '{__name__}:Huge', count: 2}}]"
-    result = build_run("protocol.validators=0", f"protocol.clip_radius={radius}", liars).run()
+    result = build_run(*UNCHECKED, f"protocol.clip_radius={radius}", liars).run()
     folder, hidden = publish(tmp_path / "run", result), result.publication.exceptions[0][1]
     shown = [record for record in result.publication.exceptions if record[1] != hidden]
     write_records(folder / "exceptions.bin", shown)
@@ -138,7 +140,7 @@ class Pull(Byzantine):
 def test_a_sampling_audit_reports_its_count_of_invalid_gradients_as_a_lower_bound(tmp_path: Path) -> None:
     """Three peers attack in every step, but the sampled steps show only a small part of their effect."""
     liars = f"adversaries=[{{name: '{__name__}:Pull', count: 3}}]"
-    folder = publish(tmp_path / "run", build_run("protocol.steps=20", "protocol.validators=0", liars).run())
+    folder = publish(tmp_path / "run", build_run("protocol.steps=20", *UNCHECKED, liars).run())
     outcome = audit(folder, 2)
     assert (outcome.effect >= 0.5, outcome.verdict) == (True, "not derived")
     outcome = audit(folder, 1, steps=3)
@@ -175,7 +177,10 @@ def test_a_wrong_verdict_in_a_dispute_is_a_violation_from_level_1_on(
 
     monkeypatch.setattr(Checks, "judge_gradient", judge)
     liar = "false_attestation" if finding == Finding.GUILTY else "sign_flip"
-    result = build_run("protocol.steps=12", f"adversaries=[{{name: {liar}, count: 2, start_step: 6}}]").run()
+    script = always_validate if finding == Finding.GUILTY else always_check
+    script(monkeypatch, {1, 4})
+    attack = f"adversaries=[{{name: {liar}, peers: [1, 4], start_step: 6, stop_step: 7}}]"
+    result = build_run(SAMPLED, "protocol.steps=12", attack).run()
     folder = publish(tmp_path / "run", result)
     outcome = audit(folder)  # it sees only that more were banned than the job withstands
     assert (found(outcome), outcome.verdict) == ([], "not derived")
@@ -196,7 +201,7 @@ def test_ejecting_a_peer_for_withheld_evidence_is_a_violation_if_the_job_needs_n
 ) -> None:
     """All voters falsely claim that the challenged peer disclosed nothing, which freezes its stake."""
     monkeypatch.setattr(Checks, "judge_gradient", say_not_shown)
-    world = build_run("protocol.steps=4")
+    world = build_run(PENALISING, "protocol.steps=4")
 
     def accuse(block: Any) -> None:
         if any(event.name == "StepOpened" and event.fields["step"] == 1 for event in block.events):
@@ -212,7 +217,7 @@ def test_ejecting_a_peer_for_a_canary_whose_seed_is_on_chain_is_a_violation(
 ) -> None:
     """All voters falsely claim to lack the evidence that the error was a canary."""
     monkeypatch.setattr(Checks, "judge_gradient", say_not_shown)
-    world = build_run("protocol.canary_permille=500", "protocol.steps=4")
+    world = build_run(SAMPLED, "protocol.canary_permille=1000", "protocol.steps=4")
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
     assert "wrong_ejection" in found(outcome)
 
@@ -253,7 +258,7 @@ def test_the_audit_is_inconclusive_if_an_attacker_is_challenged_repeatedly_and_n
     """Challenges without a ban must not count as detections."""
     monkeypatch.setattr(Behaviour, "votes", lambda *arguments: None)
     liar = "adversaries=[{name: wrong_batch, count: 1}]"
-    result = build_run("protocol.steps=40", "protocol.validators=3", liar).run()
+    result = build_run("protocol.steps=40", NO_ROLLBACKS, liar).run()
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (outcome.banned, outcome.verdict) == ([], "not derived")
 
@@ -270,7 +275,7 @@ def test_the_audit_is_inconclusive_if_voters_ban_a_repeatedly_challenged_attacke
 
     monkeypatch.setattr(Behaviour, "votes", vote_late)
     liar = "adversaries=[{name: wrong_batch, count: 1}]"
-    result = build_run("protocol.steps=60", "protocol.validators=3", liar).run()
+    result = build_run("protocol.steps=60", NO_ROLLBACKS, liar).run()
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (len(outcome.banned), outcome.verdict) == (1, "not derived")
 
@@ -292,7 +297,7 @@ def test_the_audit_is_inconclusive_if_voters_eject_an_attacker_and_let_it_return
     monkeypatch.setattr(ChainHistory, "distrusted", [])
     short = "beacon.epoch_outputs=8", "contracts.vote_s=20", "contracts.probation_steps=1"
     liar = "adversaries=[{name: wrong_batch, count: 1}]"
-    result = build_run("protocol.steps=60", "protocol.validators=3", *short, liar, "seed=4").run()
+    result = build_run(SAMPLED, "protocol.steps=60", "protocol.validators=3", *short, liar, "seed=4").run()
     assert {row["kind"] for row in result.removals} == {"unseated"}
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (outcome.banned, outcome.verdict) == ([], "not derived")
@@ -367,11 +372,6 @@ def test_the_audit_accepts_a_custom_chain_profiles_name_in_the_manifest_but_no_f
     name: str, verdict: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     declare(monkeypatch, lambda manifest: manifest["configuration"].update(chain={"profile": name}))
-
-    def with_name(tag: str, *parts: bytes) -> bytes:
-        return digest(tag, *((parts[0], name.encode(), *parts[2:]) if tag == "simdfl/run" else parts))
-
-    monkeypatch.setattr("simdfl.scenario.contract_terms.digest", with_name)
     folder = publish(tmp_path / "run", build_run("protocol.steps=1").run())
     monkeypatch.undo()
     assert audit(folder, 2).verdict == verdict
@@ -397,11 +397,11 @@ def test_false_initial_weights_of_a_job_without_confirmed_weights_do_not_pass(
 
     The chain-only audit is inconclusive, and one that recomputes the initial weights finds a violation.
     """
-    wanted = np.ones_like(run_once().params)
+    wanted = np.ones_like(run_once(NO_ROLLBACKS).params)
     genesis = digest("simdfl/state", canonical_float32(wanted), b"").hex()
     declare(monkeypatch, lambda manifest: manifest.update(genesis=genesis))
     gone = "faults=[{name: crash, count: 5, start_step: 0}]"
-    result = build_run(gone, "contracts.assumed_byzantine=2").run()
+    result = build_run(NO_ROLLBACKS, gone, "contracts.assumed_byzantine=2").run()
     folder = publish(tmp_path / "run", result)
     np.save(folder / "model.npy", wanted)
     (folder / "optimiser.bin").write_bytes(b"")
@@ -485,7 +485,7 @@ def test_bans_are_not_reported_if_the_given_head_differs_from_that_of_the_copy(t
 
 def test_senders_of_invalid_gradients_are_named_only_with_a_trusted_head_and_no_violation(tmp_path: Path) -> None:
     """Anybody can drop a transaction from a copy of the chain, and so make an honest gradient seem invalid."""
-    result = run_once("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]")
+    result = run_once(NO_ROLLBACKS, "protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]")
     folder, liars = publish(tmp_path / "run", result), {row["peer"] for row in result.peers if row["byzantine"]}
     copy, real = audit(folder, 2), audit(folder, 2, head=result.blocks[-1].hash.hex())
     assert {one["maker"] for one in as_record(real)["exceptions"]} == liars
@@ -534,7 +534,7 @@ def test_the_warning_about_low_stakes_accounts_for_steps_before_latecomers_join(
         "contracts.reporter_percent=50",
     )
     joining = [f"membership=[{{count: {late}, join_step: 1}}]"] if late else []
-    run = build_run(*job, *money, *joining, "beacon.epoch_outputs=6", "protocol.steps=20").run()
+    run = build_run(SAMPLED, *job, *money, *joining, "beacon.epoch_outputs=6", "protocol.steps=20").run()
     outcome = audit(publish(tmp_path / "run", run))
     assert (outcome.peers, LIMITS["deposits"] in limits_of(outcome)) == (10, pays)
 
@@ -546,7 +546,7 @@ def test_the_warning_about_low_stakes_accounts_for_peers_that_have_left(
     """Attack: leave in the first step, so that fewer validators are sampled and cheating pays."""
     job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.reporter_percent=50")
     plan = [f"membership=[{{count: {leaving}, leave_step: 0}}]"] if leaving else []
-    run = build_run(*job, *plan, f"contracts.deposit_wei={63 * 10**15}").run()
+    run = build_run(SAMPLED, *job, *plan, f"contracts.deposit_wei={63 * 10**15}").run()
     assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
 
 
@@ -557,13 +557,15 @@ def test_the_warning_about_low_stakes_begins_one_wei_below_the_deterrent_stake(
     least_wei = derive_deposit(MINUTE_WEI, finding_probability(8, 2, 1, 1), 50)
     job = ("peers.count=8", "contracts.assumed_byzantine=2", "protocol.validators=1", "protocol.steps=1")
     money = ("contracts.reward_wei=0", "contracts.reporter_percent=50")
-    run = build_run(*job, *money, f"contracts.deposit_wei={least_wei - less_wei}").run()
+    run = build_run(SAMPLED, *job, *money, f"contracts.deposit_wei={least_wei - less_wei}").run()
     assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == bool(less_wei)
 
 
 def test_a_stake_can_be_too_low_even_without_rewards(tmp_path: Path) -> None:
-    """A cheater still saves the cost of computing a gradient."""
-    run = build_run("contracts.deposit_wei=1", "contracts.reward_wei=0", "protocol.steps=1").run()
+    """A cheater whose only checker colludes still saves the cost of computing a gradient."""
+    run = build_run(
+        "protocol.checks=1", "contracts.deposit_wei=1", "contracts.reward_wei=0", "protocol.steps=1"
+    ).run()
     assert LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))
 
 
@@ -574,7 +576,7 @@ def test_declaring_many_validators_does_not_hide_a_low_stake(
     monkeypatch.setattr(schema, "check_sizes", lambda scenario: None)
     monkeypatch.setattr(schema, "check_assumption", lambda scenario: None)
     cheap = (f"contracts.deposit_wei={35 * 10**15}", "contracts.assumed_byzantine=3")
-    three, four = (build_run(*cheap, f"protocol.validators={count}").run() for count in (3, 4))
+    three, four = (build_run(SAMPLED, *cheap, f"protocol.validators={count}").run() for count in (3, 4))
     assert LIMITS["deposits"] in as_record(audit(publish(tmp_path / "three", three)))["limits"]
     assert audit(publish(tmp_path / "four", four)).verdict == "not derived"
 
@@ -624,7 +626,7 @@ def test_a_final_anchor_during_an_open_dispute_is_a_violation(
 
 def test_bans_in_a_forged_sidechain_are_not_reported_under_the_real_base_chain_head(tmp_path: Path) -> None:
     """The head authenticates only the base chain and its anchors."""
-    channel = ("protocol.anchoring.policy=epoch", "protocol.steps=12")
+    channel = ("protocol.anchoring.policy=epoch", "protocol.steps=12", NO_ROLLBACKS)
     real, other = run_once(*channel), build_run(*channel, "adversaries=[{name: sign_flip, count: 2}]").run()
     assert other.removals
     folder = publish(tmp_path / "copy", replace(other, base_blocks=real.base_blocks))
@@ -637,18 +639,18 @@ def test_bans_in_a_forged_sidechain_are_not_reported_under_the_real_base_chain_h
 
 
 @pytest.mark.slow
-def test_votes_appended_after_the_last_anchor_cannot_get_an_honest_peer_named(tmp_path: Path) -> None:
+def test_votes_appended_after_the_last_anchor_cannot_get_an_honest_peer_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A crashed peer's dispute is adjourned.
 
     A party with all keys appends a sidechain block that convicts it, which leaves the base chain's head
     unchanged.
     """
     job = ("learning.privacy.data=private", "protocol.anchoring.policy=epoch", "protocol.validators=3")
-    for peer in range(8):  # until a validator is drawn for it
-        world = build_run(*job, f"faults=[{{name: crash, peers: [{peer}], start_step: 3}}]")
-        result, history = world.run(), world.chain.history
-        if history.waiting:
-            break
+    always_check(monkeypatch, {0})
+    world = build_run(*job, "faults=[{name: crash, peers: [0], start_step: 3}]")
+    result, history = world.run(), world.chain.history
     real, head = publish(tmp_path / "real", result), result.base_blocks[-1].hash.hex()
     blocks = result.blocks[: len(list(read_lines(real, "chain.jsonl.gz")))]
     [case], members, last = history.waiting, world.job.terms.members, blocks[-1]

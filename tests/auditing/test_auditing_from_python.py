@@ -19,7 +19,11 @@ from tests.support.audited_run import TEXT
 
 @pytest.mark.slow
 def test_the_invalid_gradients_of_a_saved_run_are_returned_as_a_table(tmp_path: Path) -> None:
-    liar = {"protocol.validators": 0, "adversaries": [{"name": "wrong_batch", "count": 1, "start_step": 4}]}
+    liar = {
+        "protocol.checks": 0,
+        "protocol.validators": 0,
+        "adversaries": [{"name": "wrong_batch", "count": 1, "start_step": 4}],
+    }
     run = simdfl.simulate(yaml.safe_load(TEXT), liar)
     audit = simdfl.audit(run.save(tmp_path / "run"), level=2, head=run.head)
     maker = run.peers.query("byzantine")["peer"].item()

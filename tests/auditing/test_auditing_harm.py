@@ -35,7 +35,8 @@ from simdfl.simulation import build
 from simdfl.support.canonical_bytes import canonical_float32
 from simdfl.support.formatting import percent
 from tests.support.audited_run import COMMIT_S, Forger, audit, build_run, left_open, publish
-from tests.support.small_runs import SAMPLING
+from tests.support.draws import always_check
+from tests.support.small_runs import BARE, NO_ROLLBACKS, PENALISING, SAMPLED, UNCHECKED
 
 
 class Silencer(Byzantine):
@@ -63,7 +64,9 @@ def test_early_invalid_gradients_that_keep_the_model_from_learning_are_not_deriv
     learning = ("learning.optimiser.params={decay: 0.01}", "learning.model.params={hidden: [128, 16]}")
     liars = f"adversaries=[{{name: '{__name__}:Silencer', count: 4, stop_step: 1}}]"
     settings = (*learning, "protocol.clip_radius=18", "beacon.group=ideal", liars)
-    outcome = audit(publish(tmp_path / "run", build(loads(SAMPLING, "x", settings).scenario).run()), 2)
+    outcome = audit(
+        publish(tmp_path / "run", build(loads(BARE, "x", (NO_ROLLBACKS, *settings)).scenario).run()), 2
+    )
     assert outcome.tested.right < 0.35 < 0.9 < outcome.tested.right_without_lies
     assert outcome.verdict == "not derived"
 
@@ -73,8 +76,8 @@ def test_early_invalid_gradients_that_keep_the_model_from_learning_are_not_deriv
 def test_retraining_without_the_attack_gives_the_accuracy_of_an_honest_run(
     compression: str, tmp_path: Path
 ) -> None:
-    """There are no validators, so all peers use the same samples in both runs."""
-    job = ("learning.dataset.name=digits", "protocol.validators=0", f"learning.compression={compression}")
+    """Nobody is banned, so all peers use the same samples in both runs."""
+    job = ("learning.dataset.name=digits", *UNCHECKED, f"learning.compression={compression}")
     liar = "adversaries=[{name: sign_flip, count: 2, stop_step: 1}]"
     calm, attacked = (
         audit(publish(tmp_path / name, build_run(*job, "protocol.steps=24", *more).run()), 2).tested
@@ -85,7 +88,7 @@ def test_retraining_without_the_attack_gives_the_accuracy_of_an_honest_run(
 
 def test_a_swapped_model_is_not_compared_with_retraining_without_the_attack(tmp_path: Path) -> None:
     """The comparison would blame the invalid gradients for the swap."""
-    folder = publish(tmp_path / "run", build_run("adversaries=[{name: sign_flip, count: 1}]").run())
+    folder = publish(tmp_path / "run", build_run(NO_ROLLBACKS, "adversaries=[{name: sign_flip, count: 1}]").run())
     assert "without the attack" in quality_of(as_record(audit(folder, 2)))[0]
     np.save(folder / "model.npy", np.zeros_like(np.load(folder / "model.npy")))
     assert "without the attack" not in quality_of(as_record(audit(folder, 2)))[0]
@@ -118,7 +121,7 @@ def test_retraining_keeps_the_residual_of_a_gradient_that_was_not_included(
     """No gradient is invalid here, so the audit's retraining must give exactly the run's weights."""
     job = (
         "learning.compression={name: top_k, error_feedback: 0.9}",
-        "protocol.validators=0",
+        *UNCHECKED,
         "protocol.steps=14",
     )
     result = build_run(*job, f"adversaries=[{{name: '{__name__}:Unheard', count: 1}}]").run()
@@ -131,13 +134,13 @@ def test_an_attack_is_reported_even_if_the_test_set_is_too_small_to_show_its_har
     settings = ("protocol.steps=30", "protocol.clip_radius=15", "contracts.assumed_byzantine=2")
     data = "learning.dataset={name: digits, params: {test_fraction: 0.002}}"
     liars = "adversaries=[{name: 'tests.auditing.test_auditing_liars:AlwaysSeven', count: 2, start_step: 27}]"
-    outcome = audit(publish(tmp_path / "run", build_run(*settings, data, liars).run()), 2)
+    outcome = audit(publish(tmp_path / "run", build_run(*UNCHECKED, *settings, data, liars).run()), 2)
     assert outcome.verdict == "derived with lies"
 
 
 def test_invalid_gradients_are_reported_even_if_their_relative_effect_is_small(tmp_path: Path) -> None:
     """A far too high learning rate inflates the distance travelled. The run must still not be clean."""
-    job = ("learning.dataset.name=digits", "learning.optimiser.learning_rate=3", "protocol.validators=0")
+    job = ("learning.dataset.name=digits", "learning.optimiser.learning_rate=3", *UNCHECKED)
     liars = "adversaries=[{name: 'tests.auditing.test_auditing_liars:AlwaysSeven', count: 1, start_step: 5}]"
     outcome = audit(publish(tmp_path / "run", build_run(*job, liars).run()), 2)
     assert outcome.effect < 0.2
@@ -170,7 +173,7 @@ def test_banned_latecomers_count_towards_the_byzantine_bound(tmp_path: Path) -> 
 @pytest.mark.slow
 def test_the_report_gives_the_honest_accuracy_if_an_attack_has_raised_it(tmp_path: Path) -> None:
     """Two Byzantine peers train on the test set."""
-    job = ("learning.dataset={name: digits, params: {test_fraction: 0.99}}", "protocol.validators=0")
+    job = ("learning.dataset={name: digits, params: {test_fraction: 0.99}}", *UNCHECKED)
     liars = f"adversaries=[{{name: '{__name__}:Flatterer', count: 2}}]"
     calm, attacked = (
         audit(publish(tmp_path / name, build_run(*job, "protocol.steps=30", *more).run()), 2)
@@ -244,7 +247,9 @@ def test_tampering_with_aggregates_cannot_get_an_honest_peer_named(tmp_path: Pat
     liars = f"{{name: sign_flip, peers: [0, 1, 2], start_step: {STEP - 1}, stop_step: {STEP + 1}}}"
     back = f"params: {{return_after_s: {COMMIT_S + 10}}}"
     away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, {back}}}"
-    world = build(loads(SAMPLING, "x", (f"adversaries=[{liars}]", f"faults=[{away}]")).scenario)
+    world = build(
+        loads(BARE, "x", (*UNCHECKED, PENALISING, f"adversaries=[{liars}]", f"faults=[{away}]")).scenario
+    )
 
     def name_other_weights(submit: Callable[..., int], *call: object, **more: object) -> None:
         submit(*((*call[:-1], bytes(32)) if call[1:3] in (("commit", STEP), ("attest", STEP)) else call), **more)
@@ -263,7 +268,9 @@ def test_tampering_with_aggregates_cannot_get_an_honest_peer_named(tmp_path: Pat
 @pytest.mark.parametrize("are_deleted", [False, True])
 def test_validators_that_approve_invalid_gradients_count_as_byzantine(are_deleted: bool, tmp_path: Path) -> None:
     """One peer cheats and all validators approve. The audit must report `too_many_byzantine`."""
-    world = build_run("adversaries=[{name: wrong_batch, count: 1}]", "protocol.steps=14", "protocol.validators=3")
+    world = build_run(
+        SAMPLED, "adversaries=[{name: wrong_batch, count: 1}]", "protocol.steps=14", "protocol.validators=3"
+    )
     for peer in world.peers:
         peer.behaviour.attests = lambda turn, target, is_right: True
     folder = publish(tmp_path / "run", world.run())
@@ -277,14 +284,16 @@ def test_an_audit_whose_retraining_times_out_is_inconclusive_and_gives_no_attack
 ) -> None:
     train = Steps._train_without_lies
     monkeypatch.setattr(Steps, "_train_without_lies", lambda steps, until_s: train(steps, 0.0))
-    outcome = audit(publish(tmp_path / "run", build_run("adversaries=[{name: wrong_batch, count: 1}]").run()), 2)
+    outcome = audit(
+        publish(tmp_path / "run", build_run(NO_ROLLBACKS, "adversaries=[{name: wrong_batch, count: 1}]").run()), 2
+    )
     assert (outcome.verdict, outcome.tested.right_without_lies) == ("not derived", None)
 
 
 def test_a_sampling_audit_names_an_attacker_even_after_steps_that_it_has_not_sampled(tmp_path: Path) -> None:
     """A majority has committed to the weights, so skipped steps leave no doubt about them."""
     liar = "adversaries=[{name: wrong_batch, peers: [3], start_step: 2}]"
-    result = build_run(liar, "protocol.validators=0").run()
+    result = build_run(liar, *UNCHECKED).run()
     outcome = audit(publish(tmp_path / "run", result), 1, steps=3, head=result.blocks[-1].hash.hex())
     assert {(one["maker"], one["is_hidden"]) for one in as_record(outcome)["exceptions"]} == {(3, False)}
 
@@ -302,7 +311,9 @@ def test_the_effect_of_an_attack_includes_the_distance_to_the_retrained_weights(
     """Small invalid gradients can do their harm through the valid ones that follow, which only
     retraining shows.
     """
-    folder = publish(tmp_path / "run", build_run("adversaries=[{name: wrong_batch, count: 1}]").run())
+    folder = publish(
+        tmp_path / "run", build_run(NO_ROLLBACKS, "adversaries=[{name: wrong_batch, count: 1}]").run()
+    )
     assert audit(folder, 2).is_derived
     honest = Steps._train_without_lies
     monkeypatch.setattr(Steps, "_train_without_lies", lambda steps, until_s: 2 * honest(steps, until_s))
@@ -313,7 +324,7 @@ def test_the_effect_of_an_attack_includes_the_distance_to_the_retrained_weights(
 def test_a_sampling_audit_reports_convicted_gradients_outside_its_sampled_steps(tmp_path: Path) -> None:
     """It recomputes the gradients of all disputes, so the run is never clean."""
     liar = "adversaries=[{name: sign_flip, count: 1}]"
-    folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", "protocol.validators=3").run())
+    folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", NO_ROLLBACKS).run())
     everything = audit(folder, 2)
     assert everything.banned
     for coin in range(4):
@@ -326,7 +337,7 @@ def test_a_sampling_audit_reports_convicted_gradients_outside_its_sampled_steps(
 def test_an_audit_that_stops_at_a_violation_reports_the_effect_of_invalid_gradients_so_far(
     tmp_path: Path,
 ) -> None:
-    folder = publish(tmp_path / "run", build_run("adversaries=[{name: sign_flip, count: 1}]").run())
+    folder = publish(tmp_path / "run", build_run(NO_ROLLBACKS, "adversaries=[{name: sign_flip, count: 1}]").run())
     aggregates = np.fromfile(folder / "aggregates.f32", "<f4").reshape(6, -1)
     aggregates[3] += 1
     aggregates.tofile(folder / "aggregates.f32")
@@ -341,9 +352,12 @@ def test_retraining_keeps_the_canaries_of_honest_peers(tmp_path: Path, monkeypat
     assert np.array_equal(train_without_lies(publish(tmp_path / "run", result), monkeypatch), result.params)
 
 
-def test_dissenting_voters_do_not_count_as_byzantine_in_tolerant_arithmetic(tmp_path: Path) -> None:
+def test_dissenting_voters_do_not_count_as_byzantine_in_tolerant_arithmetic(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Gradients are compared within a tolerance there, so honest voters can disagree. The audit passes."""
-    job = ("protocol.steps=12", "protocol.validators=3", "protocol.arithmetic.name=tolerant")
+    job = (NO_ROLLBACKS, "protocol.arithmetic.name=tolerant")
+    always_check(monkeypatch, {0})
     world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", *job)
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
         peer.behaviour.votes = lambda case, convicts: []
@@ -355,7 +369,7 @@ def test_partial_audits_count_voters_that_approved_a_convicted_gradient_as_byzan
 
     Both the chain-only and the sampling audit must report `too_many_byzantine`.
     """
-    world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", "protocol.steps=12", "protocol.validators=3")
+    world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", "protocol.steps=12", NO_ROLLBACKS)
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
         peer.behaviour.votes = lambda case, convicts: []
     folder = publish(tmp_path / "run", world.run())
@@ -367,7 +381,7 @@ def test_partial_audits_count_voters_that_approved_a_convicted_gradient_as_byzan
 def test_a_chain_only_audit_reports_the_gradients_that_disputes_have_convicted(tmp_path: Path) -> None:
     """The run is not clean, but the report states no effect on the weights, as nothing is recomputed."""
     liar = "adversaries=[{name: sign_flip, peers: [3]}]"
-    folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", "protocol.validators=3").run())
+    folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", NO_ROLLBACKS).run())
     outcome = audit(folder)
     assert (outcome.verdict, {lie.maker for lie in outcome.wrong}) == ("derived with lies", {3})
     assert set(outcome.wrong) <= set(audit(folder, 2).wrong)
@@ -377,7 +391,7 @@ def test_a_chain_only_audit_reports_the_gradients_that_disputes_have_convicted(t
 def test_a_sampling_audit_recomputes_every_gradient_that_is_published_as_invalid(tmp_path: Path) -> None:
     """It ignores records about a valid gradient, or about a step or peer that does not exist."""
     liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 5}]"
-    folder = publish(tmp_path / "run", build_run(liar, "protocol.validators=0").run())
+    folder = publish(tmp_path / "run", build_run(liar, *UNCHECKED).run())
     lie = (folder / "exceptions.bin").read_bytes()[HEAD_BYTES:]
     write_records(folder / "exceptions.bin", [(step, maker, lie) for step in (4, 5, 99) for maker in (3, 99)])
     for coin in range(4):
@@ -391,8 +405,7 @@ def test_a_sampling_audit_recomputes_every_gradient_that_is_published_as_invalid
 def test_a_sampling_audit_recomputes_the_gradients_of_open_disputes(tmp_path: Path) -> None:
     """Attack without keys: cut the last votes off a copy of the chain, and delete the invalid gradient."""
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 5}]"
-    runs = (build_run(liar, f"seed={seed}").run() for seed in range(1, 40))
-    result = next(run for run in runs if run.removals)
+    result = build_run(liar, NO_ROLLBACKS).run()
     closed = next(block.number for block in result.blocks for event in block.events if event.name == "Closed")
     forger = Forger(publish(tmp_path / "run", result), tmp_path / "forged")
     forger.blocks(lambda lines: lines.__delitem__(slice(closed - 1, None)))
@@ -409,9 +422,9 @@ def test_the_report_warns_if_canaries_are_enabled(permille: int, tmp_path: Path)
 
 
 def test_attackers_that_were_never_banned_count_towards_the_byzantine_bound(tmp_path: Path) -> None:
-    """There are no validators, so only the audit detects them."""
+    """Nobody checks gradients, so only the audit detects them."""
     job = (
-        "protocol.validators=0",
+        *UNCHECKED,
         "contracts.assumed_byzantine=1",
         "adversaries=[{name: wrong_batch, count: 2}]",
     )

@@ -28,13 +28,22 @@ from tests.support.audited_run import (
     publish,
     run_once,
 )
+from tests.support.draws import always_validate
+from tests.support.small_runs import NO_ROLLBACKS, PENALISING, SAMPLED, liars_of
 
 RUNS = {
-    "liars": ("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]", "contracts.assumed_byzantine=2"),
+    "undone": ("adversaries=[{name: sign_flip, count: 2}]",),
+    "liars": (
+        NO_ROLLBACKS,
+        "protocol.steps=12",
+        "adversaries=[{name: sign_flip, count: 2}]",
+        "contracts.assumed_byzantine=2",
+    ),
     "rest": ("faults=[{name: crash, count: 1, start_step: 2}]",),
     "planted": ("protocol.canary_permille=300", "adversaries=[{name: lazy_validator, count: 1}]"),
     "deposits": ("contracts.deposit_wei=2000000000000000000000000",),
     "forks": (
+        NO_ROLLBACKS,
         "contracts.deal_s=60",
         "chain.reorgs=[{at_s: 60, depth: 3}, {at_s: 75, depth: 1}, {at_s: 90, depth: 3}]",
         "adversaries=[{name: sign_flip, count: 2}]",
@@ -47,6 +56,7 @@ RUNS = {
         "contracts.assumed_byzantine=2",
     ),
     "rounds": (
+        SAMPLED,
         "protocol.steps=12",
         "protocol.canary_permille=200",
         "learning.local_steps={count: 3, optimiser: {name: momentum, learning_rate: 0.05}}",
@@ -67,9 +77,14 @@ RUNS = {
         "contracts.probation_steps=4",
         "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
     ),
-    "no majority": ("faults=[{name: crash, count: 5, start_step: 0}]", "contracts.assumed_byzantine=2"),
+    "no majority": (
+        PENALISING,
+        "faults=[{name: crash, count: 5, start_step: 0}]",
+        "contracts.assumed_byzantine=2",
+    ),
     "settings of others": ("protocol.rule.name=krum", "learning.nominal_parameters=1000000"),
-    "deserted": ("faults=[{name: crash, count: 5, start_step: 2}]", "contracts.assumed_byzantine=2"),
+    "paused in vain": ("faults=[{name: crash, count: 5, start_step: 2}]",),
+    "deserted": (PENALISING, "faults=[{name: crash, count: 5, start_step: 2}]", "contracts.assumed_byzantine=2"),
 }
 
 
@@ -86,9 +101,10 @@ def test_a_run_that_follows_the_protocol_passes_the_audit_despite_attacks_faults
         has_lies = name in ("liars", "rounds", "forks")
         verdict = "derived with lies" if has_lies else "clean" if level else "consistent"
         assert (found(outcome), outcome.findings.not_derived, outcome.verdict) == ([], [], verdict)
-        is_last_unnamed = name in ("stopped", "deserted")  # the last update is in no weights that were named
+        # The last update is in no weights that were named.
+        is_last_unnamed = name in ("stopped", "deserted", "paused in vain")
         assert outcome.steps == len(result.publication.aggregates) - is_last_unnamed
-    assert outcome.is_aborted == (name == "stopped")
+    assert outcome.is_aborted == (name in ("stopped", "paused in vain"))
     assert outcome.checked == outcome.steps
     assert outcome.banned == sorted({row["peer"] for row in result.removals if row["kind"] == "banned"})
 
@@ -98,7 +114,7 @@ def test_a_run_passes_the_audit_without_a_trusted_head_when_all_byzantine_peers_
 ) -> None:
     """The seven remaining peers of eleven suffice to authenticate the end of the job."""
     liars = "adversaries=[{name: sign_flip, count: 4}]"
-    result = run_once("protocol.steps=30", "peers.count=11", "contracts.assumed_byzantine=4", liars)
+    result = run_once(NO_ROLLBACKS, "peers.count=11", "contracts.assumed_byzantine=4", liars)
     outcome = audit(publish(tmp_path / "run", result))
     assert (len(outcome.banned), outcome.verdict) == (4, "derived with lies")
 
@@ -184,7 +200,7 @@ class SmallestLie(Byzantine):
 @pytest.mark.parametrize("level", [1, 2])
 def test_a_gradient_that_is_wrong_in_one_bit_has_a_tiny_reported_effect(level: int, tmp_path: Path) -> None:
     """The audit must compare with the valid gradient in its place, not with leaving it out."""
-    result = run_once(f"adversaries=[{{name: '{__name__}:SmallestLie', count: 1}}]")
+    result = run_once(NO_ROLLBACKS, f"adversaries=[{{name: '{__name__}:SmallestLie', count: 1}}]")
     outcome = audit(publish(tmp_path / "run", result), level)
     assert outcome.verdict == "derived with lies"
     assert outcome.effect < 1e-4
@@ -219,10 +235,13 @@ def test_in_tolerant_arithmetic_the_audit_checks_aggregates_of_local_steps_but_i
     assert outcome.findings.derived["aggregates"] == outcome.steps > 0
 
 
-def test_banning_a_lazy_validator_is_no_violation_in_tolerant_arithmetic(tmp_path: Path) -> None:
+def test_banning_a_lazy_validator_is_no_violation_in_tolerant_arithmetic(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The auditor cannot reproduce the canary's bits, so it accepts the verdict."""
-    differing = ("protocol.canary_permille=500", "protocol.arithmetic.name=tolerant", "seed=2")
-    run = run_once(*RUNS["planted"], *differing)
+    world = build_run(*RUNS["planted"], "protocol.canary_permille=1000", "protocol.arithmetic.name=tolerant")
+    always_validate(monkeypatch, liars_of(world))
+    run = world.run()
     outcome = audit(publish(tmp_path / "run", run), 1)
     assert outcome.banned
     assert found(outcome) == []

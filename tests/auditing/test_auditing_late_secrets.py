@@ -21,6 +21,8 @@ from simdfl.peers.adapters import SeededSecrets
 from simdfl.rng import Rng
 from simdfl.support.canonical_bytes import Writer
 from tests.support.audited_run import Forger, audit, build_run, left_open, publish, run_once
+from tests.support.draws import never_draw
+from tests.support.small_runs import SAMPLED
 
 
 def deal_after_the_draw(liar: Any) -> None:
@@ -71,7 +73,7 @@ def test_a_canary_seed_dealt_after_validator_sampling_excuses_no_error(tmp_path:
     It must be banned, and the audit must report its gradients as invalid.
     """
     job = ("protocol.steps=30", "protocol.validators=3", "protocol.canary_permille=200")
-    world = build_run(*job, "beacon.epoch_outputs=3", "contracts.deal_s=null")
+    world = build_run(SAMPLED, *job, "beacon.epoch_outputs=3", "contracts.deal_s=null")
     deal_after_the_draw(world.peers[0])
     world.observer.note_byzantine(0)
     result = world.run()
@@ -139,13 +141,18 @@ def deal_again(world: Any, result: Any, forger: Forger, excuses: dict[int, int])
 
 
 @pytest.mark.slow
-def test_a_forged_chain_that_turns_invalid_gradients_into_canaries_fails_the_audit(tmp_path: Path) -> None:
+def test_a_forged_chain_that_turns_invalid_gradients_into_canaries_fails_the_audit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Two colluding peers replace their secrets in a copy, and keep the beacon outputs.
 
     The audit must report `unconfirmed_chain`.
     """
-    job = ("peers.count=12", "protocol.validators=1", "protocol.steps=14", "beacon.group=bls12_381", "seed=2")
-    world = build_run(*job, "protocol.canary_permille=1", "learning.batch_size=4", "contracts.deal_s=null")
+    job = ("peers.count=12", "protocol.validators=1", "protocol.steps=14", "beacon.group=bls12_381")
+    never_draw(monkeypatch, {0})
+    world = build_run(
+        SAMPLED, *job, "protocol.canary_permille=1", "learning.batch_size=4", "contracts.deal_s=null"
+    )
     excuses = leave_out_a_class(world, world.peers[0], label=0)
     world.observer.note_byzantine(0)
     result = world.run()

@@ -43,6 +43,8 @@ from tests.support.audited_run import (
     show_state,
     signed,
 )
+from tests.support.draws import always_check
+from tests.support.small_runs import NO_ROLLBACKS, PENALISING, SAMPLED, UNCHECKED, liars_of
 
 
 class Once(Byzantine):
@@ -66,9 +68,11 @@ class Sleeper(Byzantine):
 def test_the_audit_shows_the_harm_of_a_false_residual_that_acts_only_in_the_last_step(tmp_path: Path) -> None:
     """The attackers forge a residual in step 0, and stay suspended until the model has learned."""
     job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.deal_s=40", "protocol.steps=11")
-    model = ("learning.dataset.name=digits", "learning.optimiser.learning_rate=0.3", "protocol.clip_radius=42")
+    model = ("learning.dataset.name=digits", "learning.optimiser.learning_rate=0.3", "protocol.clip_radius=30")
     liars = f"adversaries=[{{name: '{__name__}:Sleeper', count: 2}}]"
-    world = build_run(*job, *model, "learning.compression={name: int8, error_feedback: 0.99}", liars)
+    world = build_run(
+        *UNCHECKED, PENALISING, *job, *model, "learning.compression={name: int8, error_feedback: 0.99}", liars
+    )
 
     def miss_second_step(submit: Any, *call: Any, **more: Any) -> None:
         if call[1:3] not in (("commit", 1), ("attest", 1)):
@@ -92,7 +96,7 @@ def test_the_effect_of_an_invalid_gradient_includes_what_momentum_carries_on(tmp
         f"adversaries=[{{name: '{__name__}:Once', count: 1}}]",
     )
     optimiser = "learning.optimiser={name: momentum, learning_rate: 0.001, params: {beta: 0.99}}"
-    outcome = audit(publish(tmp_path / "run", build_run(*settings, optimiser).run()), 2)
+    outcome = audit(publish(tmp_path / "run", build_run(*UNCHECKED, *settings, optimiser).run()), 2)
     assert [wrong.step for wrong in outcome.wrong] == [1]
     assert (outcome.effect >= 0.5, outcome.verdict) == (True, "not derived")
 
@@ -106,7 +110,7 @@ def test_the_audit_is_inconclusive_if_the_weights_would_be_nan_without_the_attac
         "learning.optimiser={name: adam, learning_rate: 0.1, params: {eps: 0.0}}",
         "adversaries=[{name: same_value, count: 1}]",
     )
-    outcome = audit(publish(tmp_path / "run", build_run(*settings).run()), 2)
+    outcome = audit(publish(tmp_path / "run", build_run(*UNCHECKED, *settings).run()), 2)
     assert (outcome.effect >= 0.5, outcome.verdict) == (True, "not derived")
 
 
@@ -129,9 +133,9 @@ def test_the_audit_shows_the_lost_accuracy_of_an_attack_that_moves_the_weights_l
 
     A harmless earlier one must not mask that.
     """
-    settings = ("protocol.steps=30", "protocol.clip_radius=15", "learning.dataset.name=digits", "seed=2")
+    settings = ("protocol.steps=30", "protocol.clip_radius=15", "learning.dataset.name=digits")
     liars = f"adversaries=[{{name: '{__name__}:AlwaysSeven', count: 2, start_step: 27}}{first}]"
-    outcome = audit(publish(tmp_path / "run", build_run(*settings, liars).run()), 2)
+    outcome = audit(publish(tmp_path / "run", build_run(*UNCHECKED, *settings, liars).run()), 2)
     assert outcome.effect < 0.4
     assert outcome.tested is not None
     assert outcome.tested.right < outcome.tested.right_without_lies / 2
@@ -151,7 +155,7 @@ def test_a_clean_report_shows_the_low_accuracy_of_a_useless_model(tmp_path: Path
 
 REMAINDERS = (
     "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
-    "protocol.validators=0",
+    *UNCHECKED,
     "protocol.clip_radius=.inf",
 )
 
@@ -190,11 +194,12 @@ def test_the_audit_finds_a_false_residual_whose_gradient_was_not_included(
 
 @pytest.mark.parametrize("level", [0, 1, 2])
 def test_every_audit_level_reports_a_convicted_false_residual_of_an_excluded_gradient(
-    level: int, tmp_path: Path
+    level: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The error-feedback residual has entered the next update, so the run is not clean."""
     liar = f"adversaries=[{{name: '{__name__}:Unseen', peers: [3], start_step: 2, stop_step: 3}}]"
-    result = run_once(REMAINDERS[0], liar, "peers.count=8", "protocol.validators=3", "seed=2")
+    always_check(monkeypatch, {3})
+    result = build_run(SAMPLED, REMAINDERS[0], liar).run()
     outcome = audit_with_head(tmp_path / "run", result, level)
     assert outcome.banned == [3]
     assert [(wrong.step, wrong.maker, wrong.was_caught) for wrong in outcome.wrong] == [(2, 3, True)]
@@ -209,7 +214,7 @@ class UnseenFlip(SignFlip):
 
 def test_without_error_feedback_a_convicted_but_excluded_gradient_leaves_a_run_clean(tmp_path: Path) -> None:
     liar = f"adversaries=[{{name: '{__name__}:UnseenFlip', peers: [3], start_step: 2, stop_step: 3}}]"
-    result = run_once(liar, "peers.count=8", "protocol.validators=3", "seed=3")
+    result = run_once(liar)
     outcome = audit_with_head(tmp_path / "run", result, 0)
     assert (outcome.banned, outcome.verdict) == ([3], "consistent")
 
@@ -271,7 +276,9 @@ def test_a_residual_hash_of_wrong_length_does_not_corrupt_the_published_gradient
 @pytest.mark.parametrize("liar", ["sign_flip, count: 2, start_step: 2", "false_attestation, count: 2"])
 def test_a_run_with_more_byzantine_peers_than_it_tolerates_fails_the_audit(liar: str, tmp_path: Path) -> None:
     """They count even if their gradients are deleted, or if they were banned for a false accusation."""
-    result = run_once("protocol.steps=12", "contracts.assumed_byzantine=1", f"adversaries=[{{name: {liar}}}]")
+    result = run_once(
+        NO_ROLLBACKS, "protocol.steps=12", "contracts.assumed_byzantine=1", f"adversaries=[{{name: {liar}}}]"
+    )
     folder = publish(tmp_path / "run", result)
     (folder / "exceptions.bin").write_bytes(b"")
     outcome = audit(folder, 2)
@@ -310,11 +317,13 @@ def test_a_false_canary_seed_given_to_the_publisher_leaves_the_run_auditable(tmp
 
 
 def test_the_audit_proves_gradients_invalid_if_their_sender_was_banned_before_revealing_its_canary_seed(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It must still be able to tell them from canaries, the deliberate errors that test validators."""
     liars = "adversaries=[{name: sign_flip, count: 2, start_step: 1}]"
-    outcome = audit(publish(tmp_path / "run", run_once("protocol.canary_permille=300", liars)), 2)
+    world = build_run(SAMPLED, "protocol.canary_permille=300", liars)
+    always_check(monkeypatch, liars_of(world))
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
     assert outcome.banned
     assert not any(one.is_hidden for one in outcome.wrong)
 
@@ -334,7 +343,7 @@ class Slight(Byzantine):
 def test_slightly_wrong_gradients_are_reported_although_their_canary_seeds_are_withheld(tmp_path: Path) -> None:
     """They must not pass as canaries, since an optimiser can amplify a small error."""
     liars = f"adversaries=[{{name: '{__name__}:Slight', count: 3}}]"
-    result = build_run("protocol.canary_permille=1", "protocol.validators=0", liars).run()
+    result = build_run(SAMPLED, "protocol.canary_permille=1", "protocol.validators=0", liars).run()
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert len(outcome.wrong) == 3 * 6
 
@@ -398,7 +407,7 @@ def test_slow_disputes_with_honest_voters_are_no_violation(liar: str, tmp_path: 
     """The attacker delays its evidence through long voting periods, and is caught many times meanwhile."""
     adversary = f"adversaries=[{{name: '{__name__}:{liar}', count: 1, start_step: 2}}]"
     hearings = ("contracts.vote_s=600", "protocol.steps=110", "protocol.validators=3")
-    outcome = audit(publish(tmp_path / "run", build_run(REMAINDERS[0], *hearings, adversary).run()), 2)
+    outcome = audit(publish(tmp_path / "run", build_run(SAMPLED, REMAINDERS[0], *hearings, adversary).run()), 2)
     assert sum(wrong.was_caught for wrong in outcome.wrong) > 20
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
@@ -408,7 +417,7 @@ def test_biased_validator_sampling_is_no_violation_under_randao(tmp_path: Path) 
     """That beacon lets attackers choose who is checked, with all others honest. The audit is inconclusive."""
     liars = "adversaries=[{name: bias_beacon, count: 2, params: {scale: 0.3}}]"
     steered = ("beacon.scheme=randao", "protocol.validators=1", "protocol.steps=80", "contracts.reveal_s=14")
-    outcome = audit(publish(tmp_path / "run", build_run(*steered, liars).run()), 2)
+    outcome = audit(publish(tmp_path / "run", build_run(SAMPLED, *steered, liars).run()), 2)
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
@@ -419,8 +428,8 @@ def test_acquitting_a_validator_is_right_if_the_canary_seed_never_reached_the_ch
     The folder has the seed but the voters did not, so the audit must accept their verdict.
     """
     many = ("peers.count=12", "protocol.steps=7", "protocol.canary_permille=1000", "contracts.deal_s=40")
-    world = build_run(*many)
-    events = (event for block in run_once(*many).blocks for event in block.events)
+    world = build_run(SAMPLED, *many)
+    events = (event for block in run_once(SAMPLED, *many).blocks for event in block.events)
     opened = {event.fields["step"]: event.fields["draws"] for event in events if event.name == "StepOpened"}
     validator, maker, step = read_draws(opened[3])[0]
     accuser = next(peer for peer in range(12) if peer not in (validator, maker))
@@ -538,7 +547,7 @@ def test_deleting_gradients_that_exploit_rounding_does_not_make_a_true_aggregate
     """
     liars = f"adversaries=[{{name: '{__name__}:RoundedDown', count: 4, start_step: 10, stop_step: 11}}]"
     usual = ("learning.dataset.name=digits", "learning.model.name=mlp", "peers.count=16", "contracts.deal_s=40")
-    result = build_run(*usual, "protocol.steps=30", liars).run()
+    result = build_run(*UNCHECKED, *usual, "protocol.steps=30", liars).run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
     assert audit(folder, 2, head=head).verdict == "derived with lies"
     (folder / "exceptions.bin").write_bytes(b"")
@@ -575,7 +584,7 @@ def test_attackers_that_saturate_their_validators_links_are_banned_and_reported_
     """Bandwidth DoS: when a validator misses its deadline, all voters must check the gradient in its place."""
     lines = ("network.uplink_mbps=1000", "network.downlink_mbps=1")
     job = ("peers.count=12", "protocol.validators=4", "protocol.steps=12", "contracts.deal_s=60")
-    world = build_run(*lines, *job, f"adversaries=[{{name: '{__name__}:Jamming', count: 2}}]")
+    world = build_run(SAMPLED, *lines, *job, f"adversaries=[{{name: '{__name__}:Jamming', count: 2}}]")
     result = world.run()
     assert {row["peer"] for row in result.removals if row["kind"] == "banned"} == set(range(12)) - world.honest
     assert any(event.name == "Unchecked" for block in result.blocks for event in block.events)
@@ -585,7 +594,7 @@ def test_attackers_that_saturate_their_validators_links_are_banned_and_reported_
 
 
 def test_a_short_node_in_a_residuals_merkle_path_does_not_corrupt_the_published_file(tmp_path: Path) -> None:
-    world = build_run("learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
+    world = build_run(SAMPLED, "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
     liar = world.peers[4]
     honest = liar.choice.bind_left_out
 
@@ -601,20 +610,17 @@ def test_a_short_node_in_a_residuals_merkle_path_does_not_corrupt_the_published_
 
 
 def test_an_attacker_that_dealt_no_canary_seed_is_banned_and_its_gradients_are_proven_invalid(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Neither voters nor the auditor may wait for a seed that does not exist."""
     liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 6}]"
     job = ("protocol.steps=10", "beacon.epoch_outputs=8", "protocol.canary_permille=10")
-    for seed in range(2, 40):  # until it is checked before it has to rest
-        world = build_run(*job, liar, f"seed={seed}")
-        preparation = world.peers[3].preparation
-        preparation._deal = lambda epoch, receivers, deal=preparation._deal: (
-            iter(()) if epoch else deal(epoch, receivers)
-        )
-        result = world.run()
-        if any(case["suspect"] == 3 for case in world.peers[0].history.cases.values()):
-            break
+    always_check(monkeypatch, {3})
+    world = build_run(SAMPLED, *job, liar)
+    preparation = world.peers[3].preparation
+    deal = preparation._deal
+    preparation._deal = lambda epoch, receivers: iter(()) if epoch else deal(epoch, receivers)
+    result = world.run()
     assert [(row["peer"], row["kind"]) for row in result.removals] == [(3, "banned")]
     wrong = audit(publish(tmp_path / "run", result), 2).wrong
     assert wrong
@@ -628,16 +634,17 @@ def leave_at(peer: Any, step: int) -> Any:
 
 
 @pytest.mark.slow
-def test_validators_attestations_count_towards_confirming_the_final_weights(tmp_path: Path) -> None:
+def test_validators_attestations_count_towards_confirming_the_final_weights(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Four honest peers are left, and the Byzantine bound is 2. Two confirm as validators; the audit passes."""
     job = ("peers.count=7", "protocol.steps=25", "contracts.assumed_byzantine=2")
-    for seed in range(1, 40):  # until two validate in the closing step
-        world = build_run(*job, "adversaries=[{name: sign_flip, peers: [0, 1]}]", f"seed={seed}")
-        leaver = world.peers[2]
-        leaver.also(leave_at(leaver, 20))
-        result = world.run()
-        if len(leaver.history.draws[25]) == 2:
-            break
+    always_check(monkeypatch, {0, 1})
+    world = build_run(SAMPLED, *job, "adversaries=[{name: sign_flip, peers: [0, 1]}]")
+    leaver = world.peers[2]
+    leaver.also(leave_at(leaver, 20))
+    result = world.run()
+    assert len(leaver.history.draws[25]) == 2
     assert leaver.history.seated == {3, 4, 5, 6}
     assert audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex()).is_derived
 
@@ -663,10 +670,15 @@ class Shy(Byzantine):
         peer.beacon.show = lambda output: show(output) if output in history.randomness else None
 
 
-def test_canary_seeds_disclosed_only_to_voters_are_published(tmp_path: Path) -> None:
+def test_canary_seeds_disclosed_only_to_voters_are_published(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Otherwise, one Byzantine peer could keep a run from being clean without sending any invalid gradient."""
     liars = f"adversaries=[{{name: '{__name__}:Shy', count: 2}}]"
-    world = build_run("protocol.canary_permille=500", "protocol.steps=16", "contracts.assumed_byzantine=2", liars)
+    world = build_run(
+        SAMPLED, "protocol.canary_permille=500", "protocol.steps=16", "contracts.assumed_byzantine=2", liars
+    )
+    always_check(monkeypatch, liars_of(world))
     outcome = audit_with_head(tmp_path / "run", world.run())
     assert world.job.shown_lots
     assert outcome.verdict == "clean"

@@ -9,6 +9,7 @@ import pytest
 from simdfl.auditing.report import as_record, as_text, premises
 from simdfl.auditing.weaknesses import LIMITS, WARNINGS, limits_of, warnings_of
 from tests.support.audited_run import audit, build_run, publish, run_once
+from tests.support.small_runs import PENALISING, SAMPLED
 
 
 def test_every_weakness_that_a_certificate_can_hold_has_a_warning_of_its_own() -> None:
@@ -19,8 +20,8 @@ def test_every_weakness_that_a_certificate_can_hold_has_a_warning_of_its_own() -
 
 def test_the_reports_number_of_peers_includes_those_that_can_vote_but_never_train(tmp_path: Path) -> None:
     """Seven of twelve never share a beacon secret, and so never train, but their votes could convict anybody."""
-    job = ("peers.count=12", "protocol.validators=1", "contracts.assumed_byzantine=1", "protocol.steps=6")
-    world = build_run(*job, "beacon.threshold_percent=33")
+    job = ("peers.count=12", "contracts.assumed_byzantine=1", "protocol.steps=6")
+    world = build_run(PENALISING, *job, "beacon.threshold_percent=33")
     for idle in world.peers[5:]:
         idle.preparation._deal = lambda epoch, receivers: iter(())
     record = as_record(audit(publish(tmp_path / "run", world.run())))
@@ -37,7 +38,7 @@ def test_the_warning_about_low_stakes_accounts_for_peers_on_probation(
     job = (f"peers.count={6 + late}", "protocol.validators=1", "contracts.assumed_byzantine=1")
     times = ("protocol.steps=20", "contracts.probation_steps=1000", "contracts.deal_s=null")
     joining = [f"membership=[{{count: {late}, join_step: 1}}]"] if late else []
-    run = build_run(*job, *times, *joining, f"contracts.deposit_wei={5 * 10**16}").run()
+    run = build_run(SAMPLED, *job, *times, *joining, f"contracts.deposit_wei={5 * 10**16}").run()
     assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
 
 

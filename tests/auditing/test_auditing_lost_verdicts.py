@@ -13,13 +13,16 @@ from contracts_model.terms import Finding
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.results.storage.publication import block_record, signed_call, write_lines
 from tests.support.audited_run import Forger, audit, audit_with_head, build_run, convicted_of, publish, signed
+from tests.support.small_runs import NO_ROLLBACKS, SAMPLED
 
 LAST = 7
 
 
-def copy_without(tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]]) -> Path:
+def copy_without(
+    tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]], setting: str = NO_ROLLBACKS
+) -> Path:
     """Return a copy with only some of the last calls, and later blocks with calls that the liar signs."""
-    world, result, liar = convicted_of(LAST, LAST + 1)
+    world, result, liar = convicted_of(LAST, LAST + 1, setting)
     real, me = publish(tmp_path / "real", result), world.job.terms.members[liar]
     assert audit(real).verdict == "derived with lies"
     lines, stopped, nonce = [], set(), 0
@@ -71,7 +74,7 @@ def test_a_chain_only_audit_reports_an_undecided_gradient_only_if_guilty_votes_e
     honest_votes: int, verdict: str, tmp_path: Path
 ) -> None:
     """Otherwise, Byzantine voters could discredit any run while the others are offline."""
-    liars, votes = convicted_of(LAST, LAST + 1)[0].job.terms.byzantine, []
+    liars, votes = convicted_of(LAST, LAST + 1, NO_ROLLBACKS)[0].job.terms.byzantine, []
 
     def keeps(receipt: Any, me: bytes) -> bool:
         if receipt.function == "vote" and receipt.sender != me:
@@ -90,7 +93,7 @@ def test_a_forged_chain_without_the_validators_challenge_is_not_clean(level: int
     def keeps(receipt: Any, me: bytes) -> bool:
         return receipt.function not in ("vote", "withdraw") and "Accused" not in [e.name for e in receipt.events]
 
-    copy = copy_without(tmp_path, keeps, [[("ledger", "advance")]])
+    copy = copy_without(tmp_path, keeps, [[("ledger", "advance")]], SAMPLED)
     assert 0 not in {inspect(Request(copy, level, steps=3, coin=coin)).exit_status for coin in range(3)}
 
 
@@ -98,7 +101,7 @@ def test_a_forged_chain_that_bans_the_validator_instead_of_the_attacker_is_not_c
     """The attacker drops the challenge, accuses the validator of approving a canary, and reuses the
     guilty votes.
     """
-    world, result, liar = convicted_of(LAST, LAST + 1)
+    world, result, liar = convicted_of(LAST, LAST + 1, SAMPLED)
     folder, members = publish(tmp_path / "copy", result), world.job.terms.members
     assert audit(folder).verdict == "derived with lies"
     [validator] = (draw.validator for draw in world.chain.history.draws[LAST + 1] if draw.suspect == liar)
@@ -141,7 +144,7 @@ def test_a_chain_only_audit_without_a_trusted_head_accepts_no_acquittal_in_the_c
 
     def accuse_falsely(block: Any) -> None:
         if any(event.name == "StepOpened" and event.fields["step"] == step for event in block.events):
-            suspect = max(set(history.counted[step - 1]) - {draw.suspect for draw in history.draws[step]})
+            suspect = max(history.counted[step - 1])
             world.peers[0].chain.submit("court", "accuse", int(Kind.GRADIENT), step - 1, suspect)
 
     world.chain.on_block.append(accuse_falsely)

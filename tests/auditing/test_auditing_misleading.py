@@ -21,7 +21,7 @@ from simdfl.results.storage.publication import write_records
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, audit_with_head, build_run, found, publish, run_once
-from tests.support.small_runs import SAMPLING
+from tests.support.small_runs import BARE, PENALISING, UNCHECKED
 
 
 @pytest.mark.slow
@@ -134,7 +134,7 @@ def test_a_peer_assigned_to_the_first_step_counts_as_a_participant_although_it_h
 
 def test_a_peer_that_only_voted_counts_as_a_participant_although_it_has_left(tmp_path: Path) -> None:
     """It deals nothing and is suspended, but its vote helps to convict."""
-    world = build_run("adversaries=[{name: sign_flip, peers: [1, 2]}]", "contracts.deal_s=null")
+    world = build_run(PENALISING, "adversaries=[{name: sign_flip, peers: [1, 2]}]", "contracts.deal_s=null")
     judge = world.peers[0]
 
     def leave_after_a_ban() -> Any:
@@ -177,10 +177,10 @@ def test_a_true_aggregate_is_no_violation_when_invalid_gradients_round_to_one_po
     """Seven of 16 peers attack once, and three of their gradients are then deleted from the folder."""
     liars, deleted, step = 7, 3, 1
     settings = (
-        *("protocol.steps=3", "protocol.validators=1", f"contracts.assumed_byzantine={liars}"),
+        *("protocol.steps=3", *UNCHECKED, f"contracts.assumed_byzantine={liars}"),
         *("protocol.clip_radius=0.1", "learning.model.params={hidden: [512, 512]}"),
     )
-    world = build(loads(SAMPLING, "x", settings, seed=1).scenario)
+    world = build(loads(BARE, "x", settings, seed=1).scenario)
     made: dict[str, Any] = {}
 
     def gradient(turn: Any) -> np.ndarray:

@@ -23,7 +23,8 @@ from simdfl.results.storage.publication import signed_call, write_lines
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, audit_with_head, build_run, convicted_of, left_open, publish, signed
-from tests.support.small_runs import SAMPLING
+from tests.support.draws import search
+from tests.support.small_runs import BARE, SAMPLED
 
 STEPS, JUNK, GAS = 12, b"no transcript", 10**8
 
@@ -118,7 +119,7 @@ class Copy:
 
 def forge(folder: Path, lie: int, is_redrawn: bool) -> Path:
     """Publish a run in which a liar was convicted, and let that liar make a copy of it."""
-    world, result, liar = convicted_of(lie, STEPS)
+    world, result, liar = convicted_of(lie, STEPS, SAMPLED)
     assert audit(publish(folder, result)).verdict == "derived with lies"
     copy, history, me = Copy(folder, world, result, liar), world.chain.history, world.job.terms.members[liar]
     own = (r for block in result.blocks for r in block.receipts if r.sender == me and r.function == "register")
@@ -165,7 +166,7 @@ def test_a_forged_chain_that_bans_the_attacker_for_another_offence_fails_the_aud
 def run_with_a_stand_in(liar: int, first: int) -> tuple[Any, Any]:
     """From step `first` on, a liar uses the examples of the next peer, its accomplice, which has left."""
     leaves = f"turns=[{{peer: {liar + 1}, step: {first - 1}, becomes: leave}}]"
-    world = build(loads(SAMPLING, "x", (f"protocol.steps={STEPS}", leaves), seed=1).scenario)
+    world = build(loads(BARE, "x", (SAMPLED, f"protocol.steps={STEPS}", leaves), seed=1).scenario)
     world.peers[liar].behaviour.gradient = lambda turn: turn.gradient_of(liar + (turn.step >= first))
     return world, world.run()
 
@@ -227,10 +228,14 @@ def test_a_forged_chain_in_which_two_colluding_peers_swap_roles_fails_the_audit(
 
     The audit must report `unconfirmed_chain`.
     """
-    for liar in range(15):
-        world, result = run_with_a_stand_in(liar, first)
-        if bool(world.chain.history.cases) == is_convicted and result.publication.exceptions:
-            break
+
+    def is_drawn_as_needed(case: tuple[int, Any, Any]) -> bool:
+        _, world, result = case
+        return bool(world.chain.history.cases) == is_convicted and bool(result.publication.exceptions)
+
+    liar, world, result = search(
+        lambda liar: (liar, *run_with_a_stand_in(liar, first)), is_drawn_as_needed, among=range(15)
+    )
     folder = tmp_path / "run"
     real, weights = audit_with_head(folder, result), (folder / "model.npy").read_bytes()
     assert (real.verdict, real.banned) == ("derived with lies", [liar] * is_convicted)

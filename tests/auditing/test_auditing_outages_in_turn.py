@@ -10,8 +10,10 @@ import pytest
 
 from contracts_model.draw import count_checks, draw_validators
 from tests.support.audited_run import audit_with_head, build_run, found
+from tests.support.small_runs import SAMPLED
 
 JOB = (
+    SAMPLED,
     *("peers.count=16", "protocol.validators=5", "contracts.assumed_byzantine=4", "protocol.steps=260"),
     *("beacon.group=bls12_381", "beacon.epoch_outputs=20", "contracts.deal_s=null"),
     "adversaries=[{name: invalid_dealing, peers: [13, 14, 15]}]",

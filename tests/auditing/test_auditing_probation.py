@@ -6,9 +6,10 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.audited_run import audit, build_run, publish
+from tests.support.small_runs import UNCHECKED
 
 JOB = (
-    *("peers.count=8", "protocol.steps=12", "protocol.validators=0", "contracts.assumed_byzantine=1"),
+    *("peers.count=8", "protocol.steps=12", *UNCHECKED, "contracts.assumed_byzantine=1"),
     *("beacon.epoch_outputs=4", "membership=[{count: 1, join_step: 1}]", "contracts.probation_steps=1"),
     "learning.compression={name: top_k, params: {keep: 4}}",
 )

@@ -19,8 +19,8 @@ from tests.support.audited_run import audit, publish, run_once
 
 KEY = "11" * 32
 ROLLED_BACK = Path(__file__).parents[1] / "releases/e16f1ee8/run"
-LEVELS = [(0, "38 of 38 gradients"), (1, "(24|26) of 38 gradients"), (2, None)]
-"""The run has eight gradients in step 0 and six in each of five more steps. Level 1 samples two steps."""
+LEVELS = [(0, "48 of 48 gradients"), (1, "32 of 48 gradients"), (2, None)]
+"""The run has eight gradients in each of six steps. Level 1 samples two steps."""
 
 
 def assert_reach(text, left_out):
@@ -64,7 +64,7 @@ def test_a_certificate_without_the_count_gives_the_steps_and_an_impossible_count
     run_folder, tmp_path, capsys
 ):
     record = as_record(audit(run_folder, 1, steps=2))
-    for count in (39, -1, "many", 1.5):
+    for count in (49, -1, "many", 1.5):
         assert verify(record | {"gradients_recomputed": count}, tmp_path) == 2
     del record["gradients_recomputed"]
     assert verify(record, tmp_path) == 0

@@ -26,6 +26,7 @@ ROUNDS = (
     "protocol.steps=4",
     "learning.optimiser={name: sgd, learning_rate: 1}",
     f"learning.local_steps={{count: {STEPS}, optimiser: {{name: momentum, learning_rate: 0.05}}}}",
+    "learning.local_steps.moments=reset",
     f"learning.compression={{name: top_k, params: {{chunk: {CHUNK}, keep: {KEEP}}}}}",
 )
 

@@ -9,8 +9,9 @@ import simdfl
 from simdfl.chain.rollback import Rollbacks
 from simdfl.cli import main
 from tests.support.audited_run import Forger, audit, found, publish
+from tests.support.draws import always_check, search
 from tests.support.plain_job import plain_weights
-from tests.support.small_runs import ROLLING_BACK, attack, calm_run, run_small
+from tests.support.small_runs import ROLLING_BACK, attack, build_small, calm_run, finish, liars_of, run_small
 
 JOB = (*ROLLING_BACK, "protocol.steps=20")
 
@@ -18,18 +19,25 @@ JOB = (*ROLLING_BACK, "protocol.steps=20")
 @cache
 def cheating_in(*steps):
     """Return a run whose one attacker cheats in these steps, of which only the last is sampled."""
-    history = calm_run(*JOB)[0].chain.history
-    sampled = [{draw.suspect for draw in history.draws[step + 1]} for step in steps]
-    unseen = [set(history.counted[step]) - seen for step, seen in zip(steps[:-1], sampled)]
-    peer = min(sampled[-1].intersection(*unseen))
+
+    def fitting_peers(seed):
+        history = calm_run(*JOB, seed=seed)[0].chain.history
+        sampled = [{draw.suspect for draw in history.draws[step + 1]} for step in steps]
+        unseen = [set(history.counted[step]) - seen for step, seen in zip(steps[:-1], sampled)]
+        return seed, sampled[-1].intersection(*unseen)
+
+    seed, peers = search(fitting_peers, lambda case: case[1])
+    peer = min(peers)
     schedule = f"start_step: {steps[0]}, period: {steps[-1] - steps[0] or 99}"
-    return run_small(*JOB, f"adversaries=[{{name: sign_flip, peers: [{peer}], {schedule}}}]")
+    return run_small(*JOB, f"adversaries=[{{name: sign_flip, peers: [{peer}], {schedule}}}]", seed=seed)
 
 
 def test_a_chain_only_audit_detects_an_omitted_rollback_after_a_conviction(monkeypatch, tmp_path):
     with monkeypatch.context() as patch:
         patch.setattr(Rollbacks, "_has_contributed", lambda *_: False)
-        _, result = run_small(*ROLLING_BACK, attack("sign_flip", 2))
+        world = build_small(*ROLLING_BACK, attack("sign_flip", 2))
+        always_check(monkeypatch, liars_of(world))
+        result = finish(world)
     assert "missing_rollback" in found(audit(publish(tmp_path / "run", result)))
 
 
@@ -42,7 +50,7 @@ def test_a_rollback_without_a_conviction_is_a_violation(monkeypatch, tmp_path):
 
 def test_tampering_with_rollback_steps_or_the_settled_weights_is_a_violation(tmp_path):
     """The settled weights are the checkpoint to which a rollback returns."""
-    folder = publish(tmp_path / "run", calm_run(*JOB)[1])
+    folder = publish(tmp_path / "run", calm_run(*JOB, seed=1)[1])
     assert audit(folder).verdict == "consistent"
     forger = Forger(folder, tmp_path / "copy")
     forger.json_of(

@@ -10,6 +10,7 @@ import pytest
 from simdfl.aggregation.same_bits import BITS
 from simdfl.auditing.steps import is_explained
 from tests.support.audited_run import audit, build_run, found, publish
+from tests.support.small_runs import UNCHECKED
 
 SETTINGS = (
     *("peers.count=16", "protocol.steps=3", "protocol.clip_radius=0.001", "contracts.deal_s=40"),
@@ -32,8 +33,8 @@ def test_an_audit_without_the_attackers_gradients_allows_for_worst_case_rounding
 
     A gradient's rounding error scales with its largest entry, not with the clipping radius.
     """
-    world = build_run(*SETTINGS)
-    assert world.job.terms.byzantine == 4
+    world = build_run(*UNCHECKED, *SETTINGS)
+    assert world.job.terms.byzantine == 5
     for liar in world.peers[:4]:
         liar.behaviour.gradient = lambda turn: (np.asarray if turn.step else at_the_edge)(turn.own_gradient())
     result = world.run()

@@ -57,6 +57,7 @@ from tests.support.audited_run import (
     run_once,
     signed,
 )
+from tests.support.small_runs import NO_ROLLBACKS, SAMPLED, UNCHECKED
 
 # ---- the chain
 
@@ -251,7 +252,7 @@ def test_more_aggregates_than_updates_are_a_violation(forger: Forger) -> None:
 
 def test_a_step_with_half_of_its_gradients_invalid_is_a_violation(tmp_path: Path) -> None:
     """Three of six contributors are Byzantine, so clipping no longer bounds their effect."""
-    result = run_once("adversaries=[{name: sign_flip, count: 3}]")
+    result = run_once(*UNCHECKED, "adversaries=[{name: sign_flip, count: 3}]", "faults=[{name: crash, count: 2}]")
     assert "wrong_majority" in found(audit(publish(tmp_path / "run", result), 2))
 
 
@@ -279,7 +280,7 @@ def test_unpublished_gradients_explain_only_aggregates_that_clipping_allows(seed
 def test_without_clipping_an_unpublished_gradient_leaves_the_audit_inconclusive(tmp_path: Path) -> None:
     """It could explain any aggregate. That is no violation, since anybody could have deleted it."""
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 4, params: {scale: 0.1}}]"
-    folder = publish(tmp_path / "run", run_once("protocol.clip_radius=.inf", liar))
+    folder = publish(tmp_path / "run", run_once(NO_ROLLBACKS, "protocol.clip_radius=.inf", liar))
     assert audit(folder, 2).verdict == "derived with lies"
     (folder / "exceptions.bin").write_bytes(b"")
     outcome = audit(folder, 2)
@@ -447,20 +448,21 @@ def test_an_ejection_over_an_unverifiable_gradient_is_inconclusive_if_its_canary
 @pytest.mark.parametrize(
     "weak",
     [
-        "beacon.threshold_percent=20",
-        "beacon.threshold_percent=80",
-        "protocol.validators=0",
-        "protocol.clip_radius=1e30",
-        "contracts.deposit_wei=0",
-        "contracts.deposit_wei=1000000000000000",  # as much as the reward for one step
-        "contracts.contribution={every: 1, permutations: 1}",
-        "protocol.anchoring.policy=epoch",
+        ("beacon.threshold_percent=20",),
+        ("beacon.threshold_percent=80",),
+        UNCHECKED,
+        ("protocol.clip_radius=1e30",),
+        ("contracts.deposit_wei=0",),
+        (SAMPLED, "contracts.deposit_wei=1000000000000000"),  # as much as the reward for one step
+        ("contracts.contribution={every: 1, permutations: 1}",),
+        ("protocol.anchoring.policy=epoch",),
     ],
+    ids=lambda weak: weak[0],
 )
-def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: str, tmp_path: Path) -> None:
+def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: tuple[str, ...], tmp_path: Path) -> None:
     settings = ("protocol.steps=1", "beacon.group=bls12_381", "contracts.deal_s=60")
     strong, weakened = (
-        audit(publish(tmp_path / str(len(more)), run_once(*settings, *more))) for more in ((), (weak,))
+        audit(publish(tmp_path / str(len(more)), run_once(*settings, *more))) for more in ((), weak)
     )
     assert (strong.verdict, weakened.verdict) == ("consistent", "consistent")
     assert len(limits_of(weakened)) == len(limits_of(strong)) + 1 == 1

@@ -44,6 +44,8 @@ from tests.support.audited_run import (
     show_state,
     signed,
 )
+from tests.support.draws import always_validate
+from tests.support.small_runs import NO_ROLLBACKS, SAMPLED
 
 Dealt = dict[int, DealtEpoch]
 WANTED = 50.0
@@ -100,7 +102,7 @@ def test_a_chain_that_one_member_has_forged_to_abort_early_is_not_derived(forger
     def change(lines: Lines) -> None:
         time_s = lines[cut]["header"][1]
         lines[cut:] = [
-            {"header": [cut + late, time_s + 1000 * late, 0], "calls": [call]}
+            {"header": [cut + late, time_s + 2 * result.terms.pause_s * late, 0], "calls": [call]}
             for late, call in enumerate(later, 1)
         ]
 
@@ -174,7 +176,8 @@ def test_a_ban_is_not_reported_without_a_trusted_head_even_if_the_copy_is_clean(
     on it any more.
     """
     monkeypatch.setattr(Behaviour, "disputes", lambda *arguments: False)  # they were right, for nine receivers
-    world, dealt = build_copy_without_a_peer(monkeypatch)
+    world, dealt = build_copy_without_a_peer(monkeypatch, SAMPLED)
+    always_validate(monkeypatch, range(6))
 
     def prove_wrong(liar: VerifiedPeer) -> Any:
         ledger = liar.contracts["ledger"]
@@ -196,12 +199,9 @@ def test_a_forged_chain_that_redirects_votes_to_an_honest_peer_is_detected(tmp_p
     The chain-only audit must name nobody, and the full audit must report `wrong_verdict`.
     """
     liars, steps = "adversaries=[{name: sign_flip, count: 1, start_step: 5}]", "protocol.steps=6"
-    for seed in range(1, 40):
-        result = build_run(liars, steps, f"contracts.vote_s={90 + seed}").run()
-        calls = [(block, place, call) for block in result.blocks for place, call in enumerate(block.receipts)]
-        opened = [at for at, (_, _, call) in enumerate(calls) if any(e.name == "Accused" for e in call.events)]
-        if opened:
-            break
+    result = build_run(liars, steps, NO_ROLLBACKS, "contracts.assumed_byzantine=1").run()
+    calls = [(block, place, call) for block in result.blocks for place, call in enumerate(block.receipts)]
+    opened = [at for at, (_, _, call) in enumerate(calls) if any(e.name == "Accused" for e in call.events)]
     block, place, accusation = calls[opened[0]]
     [accused] = [event.fields for event in accusation.events if event.name == "Accused"]
     committed = [e.fields for *_, call in calls for e in call.events if e.name == "Committed"]
@@ -406,12 +406,10 @@ def test_a_chain_cut_before_the_last_verdict_fails_the_audit(closes: int, tmp_pa
 
     The attacker drops those votes, and may close its dispute by its own transactions.
     """
-    for liar in range(8):  # until a validator is drawn for it
-        world = build_run(f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: 5}}]")
-        result = world.run()
-        closed = [block.number for block in result.blocks for event in block.events if event.name == "Closed"]
-        if closed:
-            break
+    liar = 0
+    world = build_run(f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: 5}}]", NO_ROLLBACKS)
+    result = world.run()
+    closed = [block.number for block in result.blocks for event in block.events if event.name == "Closed"]
     real = publish(tmp_path / "real", result)
     assert audit(real).verdict == "derived with lies"
     kept = [receipt for block in result.blocks[: closed[0] - 1] for receipt in block.receipts]

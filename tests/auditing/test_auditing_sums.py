@@ -11,7 +11,7 @@ from simdfl.aggregation.checked_sum import Plan, make_plan
 from spec.checker import derive
 from tests.machines.test_machines import OTHER_CPU
 from tests.support.audited_run import Forger, audit, build_run, found, left_open, publish, run_once
-from tests.support.small_runs import PARTITIONED, attack
+from tests.support.small_runs import NO_ROLLBACKS, PARTITIONED, attack
 
 pytestmark = pytest.mark.extended
 PORTABLE = (PARTITIONED, "protocol.arithmetic.name=portable", "protocol.clip_radius=0.3")
@@ -28,7 +28,7 @@ def test_an_honest_run_in_portable_arithmetic_is_clean_when_audited_with_another
 @pytest.mark.parametrize("more", [(), (TOP_K,), (attack("withhold_report", 1),)])
 def test_an_independent_implementation_reproduces_the_final_weights_bit_for_bit(more, tmp_path):
     """`spec.checker` recomputes a published run in which peers aggregate partitions of the gradients."""
-    result = run_once(*PORTABLE, *more)
+    result = run_once(*PORTABLE, NO_ROLLBACKS, "protocol.replay_steps=0", *more)  # it covers neither
     derived = derive(publish(tmp_path / "run", result))
     assert (derived.weights.tobytes(), derived.invalid, derived.unmet) == (result.params.tobytes(), 0, 0)
 
@@ -48,7 +48,7 @@ def flip(data):
 def test_the_audit_detects_a_flipped_bit_in_the_published_aggregates_headers_or_sketches(
     name, verdict, code, tmp_path
 ):
-    folder = publish(tmp_path / "run", run_once(PARTITIONED, attack("sign_flip", 1)))
+    folder = publish(tmp_path / "run", run_once(NO_ROLLBACKS, PARTITIONED, attack("sign_flip", 1)))
     assert audit(folder, 2).verdict == "derived with lies"
     outcome = audit(Forger(folder, tmp_path / "copy").bytes_of(name, flip), 2)
     assert outcome.verdict == verdict
@@ -57,7 +57,7 @@ def test_the_audit_detects_a_flipped_bit_in_the_published_aggregates_headers_or_
 
 @pytest.mark.parametrize(
     ("more", "shift", "code"),
-    [((), 1e-6, "wrong_aggregate"), ((attack("sign_flip", 1),), 0.2, "unexplained_aggregate")],
+    [((), 1e-6, "wrong_aggregate"), ((attack("sign_flip", 1), NO_ROLLBACKS), 0.2, "unexplained_aggregate")],
 )
 def test_a_false_aggregate_is_a_violation_even_if_all_peers_have_endorsed_it(
     more, shift, code, monkeypatch, tmp_path

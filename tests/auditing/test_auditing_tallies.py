@@ -8,11 +8,11 @@ from contracts_model import Finding
 from simdfl.chain.rollback import ExactRollbacks
 from simdfl.cli import main
 from simdfl.protocols.verified.disputes.court import Court
-from tests.protocols.verified.disputes.test_checkers import CHECKED, striking
+from tests.protocols.verified.disputes.test_checkers import striking
 from tests.support.audited_run import audit, audit_with_head, found, publish, show_state
 from tests.support.small_runs import calm_run, events, run_small
 
-LAST_STEP = (*CHECKED, "protocol.steps=12", striking(11))
+LAST_STEP = ("protocol.steps=12", striking(11))
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def test_a_wrong_tally_is_a_violation_even_without_a_verdict(attack, vote, monke
     """Four of ten peers vote against the truth, and the others abstain."""
     with monkeypatch.context() as patch:
         patch.setattr(Court, "_vote", lambda court, case, finding: vote if court._peer.index < 4 else None)
-        world, result = run_small(*CHECKED, attack)
+        world, result = run_small(attack)
     assert events(world, "Tallied")
     assert not world.chain.history.banned
     assert "wrong_tally" in found(audit_with_head(tmp_path / "run", result, 1, steps=1))
@@ -35,7 +35,7 @@ def test_a_wrong_tally_is_a_violation_even_without_a_verdict(attack, vote, monke
 def test_a_tally_that_the_peers_ignore_is_a_violation(monkeypatch, tmp_path):
     with monkeypatch.context() as patch:
         patch.setattr(ExactRollbacks, "_is_included", lambda *_: False)
-        _, result = run_small(*CHECKED, striking(3))
+        _, result = run_small(striking(3))
     assert "missing_rollback" in found(audit(publish(tmp_path / "run", result)))
 
 

@@ -20,11 +20,12 @@ from simdfl.peers.powers import Powers
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, audit_with_head, build_run, left_open, publish
-from tests.support.small_runs import SAMPLING
+from tests.support.draws import always_check
+from tests.support.small_runs import BARE, SAMPLED
 
 FEW_LIARS = (
-    *("peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1"),
-    *("beacon.scheme=commit_reveal", "seed=3"),
+    *(SAMPLED, "peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1"),
+    "beacon.scheme=commit_reveal",
 )
 """A job that withstands one liar, checks many gradients, and bans a peer whose secret is missing."""
 
@@ -60,7 +61,7 @@ def test_an_invalid_gradient_is_reported_if_its_sender_gets_itself_banned_before
     """
     liar = f"adversaries=[{{name: '{__name__}:BansItself', count: 1}}]"
     cheap = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=20", liar)
-    result = build(loads(SAMPLING, "x", cheap, seed=1).scenario).run()
+    result = build(loads(BARE, "x", (SAMPLED, *cheap), seed=1).scenario).run()
     assert "Accused" not in {event.name for block in result.blocks for event in block.events}
     folder = publish(tmp_path / "run", result)
     [lie] = audit(folder, 0).wrong
@@ -83,9 +84,12 @@ def test_the_audit_tracks_suspect_gradients_whose_senders_were_banned_without_a_
     assert facts.unheard == {(3, 0), (3, 1)}
 
 
-def test_a_silent_validator_does_not_incriminate_a_peer_banned_for_being_offline(tmp_path: Path) -> None:
+def test_a_silent_validator_does_not_incriminate_a_peer_banned_for_being_offline(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """That peer only missed revealing its secret, so the run is clean."""
-    world = build_run("beacon.scheme=commit_reveal", "peers.count=10", "seed=12")
+    always_check(monkeypatch, {0})
+    world = build_run(SAMPLED, "beacon.scheme=commit_reveal", "peers.count=10")
     world.peers[0].behaviour.reveals = lambda turn: turn.step != 2
     for peer in world.peers:
         peer.behaviour.attests = lambda turn, target, is_right: (
@@ -99,9 +103,10 @@ def test_a_silent_validator_does_not_incriminate_a_peer_banned_for_being_offline
 
 @pytest.mark.parametrize("convicted", [0, 1])
 def test_a_chain_only_audit_counts_challenged_peers_that_were_banned_before_a_verdict_as_byzantine(
-    convicted: int, tmp_path: Path
+    convicted: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """They exceed the bound, so the audit must report `too_many_byzantine`."""
+    always_check(monkeypatch, range(3 + convicted))
     world = build_run(*FEW_LIARS, *["protocol.steps=14"] * convicted)
     for liar in world.peers[3 : 3 + convicted]:
         liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - 2 * (turn.step > 4))
@@ -115,10 +120,11 @@ def test_a_chain_only_audit_counts_challenged_peers_that_were_banned_before_a_ve
 
 
 def test_a_chain_only_audit_counts_attackers_whose_disputes_end_in_a_split_vote_as_byzantine(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Half of all peers cheat and vote for each other, so nobody is banned."""
-    world = build_run("protocol.steps=12", "contracts.assumed_byzantine=1")
+    always_check(monkeypatch, range(4))
+    world = build_run(SAMPLED, "protocol.steps=12", "contracts.assumed_byzantine=1")
     for liar in world.peers[:4]:
         liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - (turn.step + turn.peer) % 2)
         liar.behaviour.attests = lambda turn, target, is_right: is_right or target < 4
@@ -130,8 +136,11 @@ def test_a_chain_only_audit_counts_attackers_whose_disputes_end_in_a_split_vote_
     assert "too_many_byzantine" in left_open(outcome)
 
 
-def test_a_full_audit_clears_challenged_and_banned_peers_whose_gradients_are_valid(tmp_path: Path) -> None:
+def test_a_full_audit_clears_challenged_and_banned_peers_whose_gradients_are_valid(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Validators falsely challenge peers banned for missing their secrets. The chain alone cannot tell."""
+    always_check(monkeypatch, range(3))
     world = build_run(*FEW_LIARS)
     for peer in world.peers:
         peer.behaviour.reveals = lambda turn: turn.peer >= 3 or turn.step != turn.peer
@@ -141,8 +150,11 @@ def test_a_full_audit_clears_challenged_and_banned_peers_whose_gradients_are_val
     assert audit_with_head(tmp_path / "two", result, 2).verdict == "clean"
 
 
-def test_a_chain_only_audit_does_not_count_a_banned_sender_of_a_canary_as_byzantine(tmp_path: Path) -> None:
+def test_a_chain_only_audit_does_not_count_a_banned_sender_of_a_canary_as_byzantine(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Honest validators must challenge canaries. Their senders are banned only for missing their secrets."""
+    always_check(monkeypatch, range(3))
     world = build_run(*FEW_LIARS, "protocol.canary_permille=1000")
     for peer in world.peers[:3]:
         peer.behaviour.reveals = lambda turn: turn.step != turn.peer
@@ -189,5 +201,5 @@ def test_a_chain_only_audit_does_not_blame_voters_when_a_ban_cuts_a_dispute_shor
     """
     liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"
     job = ("beacon.group=ideal", "learning.model.name=logistic", "learning.privacy.data=private")
-    result = build(loads(SAMPLING, "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()
+    result = build(loads(BARE, "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()
     assert audit_with_head(tmp_path / "run", result, 0).verdict == "derived with lies"

@@ -152,7 +152,7 @@ def test_peers_hear_of_a_block_when_so_many_lie_on_it(finality):
 
 TEXT = """
 name: forks
-protocol: {verification: sampled, steps: 6, validators: 1}
+protocol: {steps: 6}
 peers: {count: 6}
 topology: {name: complete}
 beacon: {group: ideal, epoch_outputs: 16}
@@ -166,7 +166,7 @@ FORKS = "[{at_s: 3, depth: 1}, {at_s: 150, depth: 3}, {at_s: 154, depth: 2}, {at
 
 @cache
 def live(*changes):
-    world = build(loads(TEXT, "forks", ["protocol.verification=sampled", *changes]).scenario)
+    world = build(loads(TEXT, "forks", changes).scenario)
     return world, world.run()
 
 

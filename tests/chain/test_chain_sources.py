@@ -19,6 +19,7 @@ from simdfl.scenario import loads
 from simdfl.scenario.sections import Chain
 from simdfl.simulation.assembly.chains import forced_reorgs, make_source
 from simdfl.simulation.setups.verified.chains import chain_profile
+from tests.support.small_runs import SAMPLED
 
 MANY = 20_000
 ALPHA = 1e-6
@@ -155,10 +156,10 @@ def test_no_job_begins_in_which_the_last_recovery_could_not_draw_the_validators(
     """The transaction that reconstructs the last secret also draws the validators. If it ran out of gas, a few
     peers could abort the job by withholding their secrets.
     """
-    text = "name: x\nprotocol: {verification: sampled}\npeers: {count: 200}"
-    assert chain_profile(loads(text, "x").scenario)
+    text = "name: x\npeers: {count: 200}"
+    assert chain_profile(loads(text, "x", [SAMPLED]).scenario)
     with pytest.raises(UserError, match=r"protocol\.validators: .* not enough gas"):
-        chain_profile(loads(text, "x", [many]).scenario)
+        chain_profile(loads(text, "x", [SAMPLED, many]).scenario)
 
 
 @pytest.mark.parametrize(

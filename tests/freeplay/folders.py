@@ -25,10 +25,11 @@ from simdfl.simulation import build
 from tests.freeplay.campaign import Player, Violation
 from tests.freeplay.plain_training import plain_weights
 from tests.freeplay.tape import Row
+from tests.support.small_runs import NO_ROLLBACKS
 
 RUN = """
 name: published
-protocol: {verification: sampled, steps: 6, validators: 2}
+protocol: {steps: 6}
 peers: {count: 8}
 topology: {name: complete}
 beacon: {group: ideal, epoch_outputs: 24}
@@ -42,7 +43,7 @@ ROUNDS = (
 )
 CASTS = (
     ("adversaries=[]",),
-    LIARS,
+    (*LIARS, NO_ROLLBACKS),  # the plain training loop undoes nothing
     ("adversaries=[]", *ROUNDS),
     (*LIARS, "protocol.anchoring.policy=epoch", "contracts.deal_s=14"),
     (*LIARS, "learning.privacy.data=private"),

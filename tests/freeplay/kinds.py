@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from contracts_model.terms import most_byzantine
 from simdfl.scenario import Scenario, loads
 from tests.freeplay.campaign import Player
+from tests.support.small_runs import NO_GRACE, PENALISING, SAMPLED
 
 RUN = """
 name: free_world
-protocol: {verification: sampled}
 learning: {dataset: {name: synthetic, params: {n_train: 200, n_test: 100, dim: 4, n_classes: 3}},
   model: {name: logistic}, batch_size: 4, evaluate_every: 100}
 """
@@ -25,10 +25,8 @@ UPDATES = (
     (TOLERANT, f"learning.local_steps={{count: 4, stretches: 2, {SGD}}}", TOP_K),
 )
 UPDATES_WITHOUT_EVIDENCE = ((), (f"learning.local_steps={{count: 2, {SGD}}}",))
-CHECKED = (
-    *("protocol.checks=all", "protocol.rollback_steps=auto"),
-    *("protocol.canary_permille=0", "learning.privacy.data=public"),
-)
+CHECKED = ("protocol.canary_permille=0", "learning.privacy.data=public")
+"""With these, a job derives checkers for every gradient, rollbacks and repeats."""
 BEACONS = (
     (),
     ("beacon.threshold_percent=50",),
@@ -183,11 +181,14 @@ def make_kind(
         changes.append("protocol.exchange=partitioned")
     if pauses:
         changes += ["contracts.absence=pause", f"contracts.pause_s={1200 if checks_all else 4000}"]
-    if has_grace:
-        changes.append("contracts.grace_percent=25")
+    else:
+        changes.append(PENALISING)
+    changes.append("contracts.grace_percent=25" if has_grace else NO_GRACE)
     if checks_all:
         changes += [*CHECKED, *choose(player, "updates without evidence", *UPDATES_WITHOUT_EVIDENCE)]
         changes.append(_long_outage(player, n - n_moving, b, m, steps))
+    else:
+        changes.append(SAMPLED)
     if liars:
         name = "FreeVoter" if checks_all else "FreePeer"
         changes.append(f"adversaries=[{{name: 'tests.freeplay.free_peer:{name}', peers: {list(liars)}}}]")

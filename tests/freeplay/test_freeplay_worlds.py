@@ -22,6 +22,7 @@ from tests.freeplay.folders import folders
 from tests.freeplay.free_peer import FreePeer
 from tests.freeplay.tape import Rows
 from tests.freeplay.worlds import partitioned_world, whole_world
+from tests.support.draws import always_check, script_draws
 
 WORLDS, MANY_WORLDS = 3, 2_000
 FOLDERS, MANY_FOLDERS = 5, 500
@@ -76,8 +77,9 @@ def test_no_peer_breaks_at_nonsense(
     assert violation is None
 
 
-def test_judges_stay_until_the_last_case_is_decided() -> None:
+def test_judges_stay_until_the_last_case_is_decided(monkeypatch: pytest.MonkeyPatch) -> None:
     """If the voters left, a Byzantine peer could close its dispute and withdraw its stake."""
+    script_draws(monkeypatch, lambda draw: draw.validator != 5 and (draw.suspect == 5) == (draw.step == 4))
     violation, player = replay(whole_world, LATE_CASE)
     assert violation is None
     assert "goes_down" in player.lines[-1]
@@ -205,6 +207,7 @@ def test_it_finds_judges_that_disagree(monkeypatch: pytest.MonkeyPatch) -> None:
         found = yield from judge(self, case, wait_s)
         return Finding.NOT_GUILTY if self._peer.index % 2 else found
 
+    always_check(monkeypatch, {7, 8})
     assert broken_rule(whole_world, LIES) == ""
     monkeypatch.setattr(Checks, "judge_gradient", believes)
     assert broken_rule(whole_world, LIES) == "A2"

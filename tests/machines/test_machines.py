@@ -10,6 +10,7 @@ import pytest
 from tests.learning.portable.vectors import MODELS, ROUNDS
 from tests.machines.install import LIBRARIES, ROOT, Missing, machine, oldest
 from tests.support.audited_run import build_run, publish
+from tests.support.small_runs import UNCHECKED
 
 OTHER_CPU = {"XLA_FLAGS": "--xla_cpu_max_isa=SSE4_2", "NPROC": "4", "PJRT_NPROC": "4"}
 
@@ -30,7 +31,7 @@ def probe(python, variables, *arguments):
 def everything(tmp_path_factory):
     """The probe's arguments for all models, and for a run made here, with rounds and a partition."""
     settings = ("protocol.arithmetic.name=portable", "protocol.steps=5", "learning.partition={name: dirichlet}")
-    folder = publish(tmp_path_factory.mktemp("machines") / "run", build_run(*settings, *ROUNDS).run())
+    folder = publish(tmp_path_factory.mktemp("machines") / "run", build_run(*UNCHECKED, *settings, *ROUNDS).run())
     return "--models", *MODELS, "--runs", str(folder)
 
 

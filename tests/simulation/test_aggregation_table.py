@@ -15,7 +15,7 @@ from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.scenario import loads
 from simdfl.simulation import build
 from simdfl.support.store import Nothing
-from tests.support.small_runs import PARTITIONED, build_small
+from tests.support.small_runs import NO_ROLLBACKS, PARTITIONED, build_small
 
 TEXT = """
 name: kept
@@ -26,7 +26,7 @@ adversaries: [{name: sign_flip, peers: [2, 6], start_step: 1, period: 2, params:
 """
 POISONED = {(1, 2), (1, 6), (3, 2), (3, 6)}
 LIARS = "adversaries=[{name: sign_flip, peers: [2, 6], start_step: 1, period: 2, params: {scale: 50}}]"
-CHECKED = ("protocol.steps=2", "learning.optimiser={name: sgd, learning_rate: 0.5}", LIARS)
+CHECKED = ("protocol.steps=2", "learning.optimiser={name: sgd, learning_rate: 0.5}", LIARS, NO_ROLLBACKS)
 
 
 def world_of(*changes: str):

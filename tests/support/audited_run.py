@@ -30,14 +30,15 @@ from simdfl.scenario.contract_terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
 from simdfl.support.canonical_bytes import Writer
 from simdfl.support.watchdog import GIGABYTE
-from tests.support.small_runs import SAMPLING
+from tests.support.draws import search
+from tests.support.small_runs import BARE
 
 COMMIT_S = USUAL_S["commit_s"]
 """The usual deadline for commitments: a peer that is away for longer misses it."""
 
 TEXT = """
 name: audited
-protocol: {steps: 6, verification: sampled, validators: 2}
+protocol: {steps: 6}
 peers: {count: 8}
 topology: {name: complete}
 beacon: {group: ideal, epoch_outputs: 24}
@@ -178,12 +179,13 @@ class Forger:
 
 
 @cache
-def convicted_of(step: int, steps: int) -> tuple[Any, Any, int]:
+def convicted_of(step: int, steps: int, *overrides: str) -> tuple[Any, Any, int]:
     """Return a run with the usual settings in which one liar lies in one step, and is convicted."""
-    for liar in range(16):  # until a validator is drawn for it
+
+    def run(liar: int) -> tuple[Any, Any, int]:
         lies = f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: {step}, stop_step: {step + 1}}}]"
-        world = build(loads(SAMPLING, "x", (f"protocol.steps={steps}", lies), seed=1).scenario)
-        result = world.run()
-        if world.chain.history.banned:
-            return world, result, liar
-    raise AssertionError
+        world = build(loads(BARE, "x", (f"protocol.steps={steps}", lies, *overrides), seed=1).scenario)
+        return world, world.run(), liar
+
+    # Checkers challenge every peer, and validators only those for which they are drawn.
+    return search(run, lambda case: case[0].chain.history.cases, among=range(16))

@@ -1,6 +1,7 @@
 """Small verified runs for tests: ten peers, a linear model, the ideal group (same code path, no real proofs).
 
-They have only validators, so that a test switches on the one mechanism that it is about.
+They are bare jobs, which derive checkers, rollbacks, repeats, a pause and a grace. A test that is about another
+setting states only that one, and `SAMPLED` only if validators are its subject.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from tests.support.conservation import check_conservation
 
 SMALL = """
 name: small
-protocol: {steps: 8, verification: sampled, validators: 2, clip_radius: 1}
+protocol: {steps: 8, clip_radius: 1}
 peers: {count: 10}
 topology: {name: random_regular, params: {degree: 4}}
 beacon: {group: ideal, epoch_outputs: 8}
@@ -30,20 +31,41 @@ contracts: {deal_s: 26, assumed_byzantine: 3}
 learning: {model: {name: logistic}, evaluate_every: 4}
 """
 
-SAMPLING = "name: x\nprotocol: {verification: sampled}"
-"""A scenario that states nothing but that validators alone verify it."""
+BARE = "name: x"
+"""A scenario that states nothing."""
 
-ONE_VALIDATOR = ("protocol.verification=sampled", "protocol.validators=1")
+SAMPLED = "protocol.verification=sampled"
+"""Two validators and nothing else: no checkers, rollbacks, repeats, replays, pause or grace."""
+
+ONE_VALIDATOR = (SAMPLED, "protocol.validators=1")
+
+UNCHECKED = ("protocol.checks=0", "protocol.validators=0")
+"""Nobody recomputes a gradient, so that only an audit finds the invalid ones."""
+
+NO_ROLLBACKS = "protocol.rollback_steps=0"
+"""An invalid gradient stays in the weights, although its sender is convicted."""
+
+NO_REPEATS = "protocol.spare_steps=0"
+"""Undone and skipped steps are lost."""
+
+NO_GRACE = "contracts.grace_percent=0"
+"""Each phase waits for late peers until its deadline."""
+
+PENALISING = "contracts.absence=penalise"
+"""The job does not pause, and so has no grace either. An absent peer can be ejected and fined."""
+
+MINUTES = ("learning.nominal_parameters=1000", "learning.nominal_flops=2e11")
+"""A gradient takes 128 s, which is longer than the usual deadlines: 32 samples at 5e10 operations a second."""
 
 COMMIT_S = USUAL_S["commit_s"]
 """The usual deadline for commitments: a peer that is away for longer misses it."""
 
-SOON = ("protocol.steps=14", "protocol.validators=4", "contracts.assumed_byzantine=2")
+SOON = (SAMPLED, "protocol.steps=14", "protocol.validators=4", "contracts.assumed_byzantine=2")
 """So many validators that each of two liars is met within these steps, but for once in 500 runs."""
 
 PARTITIONED = "protocol.exchange=partitioned"
 
-ROLLING_BACK = ("protocol.rollback_steps=9", "protocol.validators=4", "contracts.assumed_byzantine=2")
+ROLLING_BACK = (SAMPLED, "protocol.rollback_steps=9", "protocol.validators=4", "contracts.assumed_byzantine=2")
 """The least K, and enough validators to catch a steady attacker within it."""
 
 TUNED = ("network.socket_buffer_mb=32", "network.connections=8")
@@ -64,19 +86,24 @@ def start(world: World) -> None:
         actor.start()
 
 
-def run_small(*overrides: str, seed: int = 1) -> tuple[World, RunResult]:
-    """Run a small world; money must be conserved in every one of them."""
-    world = build_small(*overrides, seed=seed)
+def finish(world: World) -> RunResult:
+    """Run a world to its end; money must be conserved in every one of them."""
     result = world.run()
     if world.chain is not None:
         check_conservation(world.chain.job)
-    return world, result
+    return result
+
+
+def run_small(*overrides: str, seed: int = 1) -> tuple[World, RunResult]:
+    """Run a small world."""
+    world = build_small(*overrides, seed=seed)
+    return world, finish(world)
 
 
 @cache
-def calm_run(*overrides: str) -> tuple[World, RunResult]:
+def calm_run(*overrides: str, seed: int = 1) -> tuple[World, RunResult]:
     """Run a small world once for all tests that only compare with it."""
-    return run_small(*overrides)
+    return run_small(*overrides, seed=seed)
 
 
 def attack(name: str, count: int = 3, **params: Any) -> str:
@@ -160,6 +187,18 @@ def rested(world: World) -> set[int]:
     return {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
 
 
+def sidelined(world: World) -> set[int]:
+    """Return who was ever suspended, and the honest peers that have missed the grace of a commitment.
+
+    Missing it costs the step, and a suspension only if the job can spare the peer.
+    """
+    if not world.job.terms.grace_percent:
+        return rested(world)
+    history = world.chain.history
+    late = {peer for step in history.counted for peer in history.at_work[step] if peer not in history.acted(step)}
+    return rested(world) | (late & world.honest)
+
+
 def rests_of_the_first(world: Any) -> list[str]:
     """Return why peer 0 had to rest, each time."""
     return [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
@@ -168,7 +207,7 @@ def rests_of_the_first(world: Any) -> list[str]:
 def usual_world(*more: str, seed: int = 1) -> Any:
     """Return a world with default settings, but for the cheap group and model."""
     cheap = ("beacon.group=ideal", "learning.model.name=logistic")
-    return build(loads(SAMPLING, "x", (*cheap, *more), seed=seed).scenario)
+    return build(loads(BARE, "x", (*cheap, *more), seed=seed).scenario)
 
 
 def default_channel(*more: str, seed: int = 1) -> Any:

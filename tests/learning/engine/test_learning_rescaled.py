@@ -77,6 +77,6 @@ def test_honest_rounds_are_derived_by_an_audit(level, tmp_path):
     [(), ("protocol.arithmetic.name=tolerant", "learning.local_steps.stretches=2")],
     ids=["whole", "segments"],
 )
-def test_validators_convict_who_makes_fewer_steps_and_nobody_else(more):
-    result = run_once(*ROUNDS, *more, LAZY, "protocol.steps=16", "protocol.validators=3")
+def test_checkers_convict_who_makes_fewer_steps_and_nobody_else(more):
+    result = run_once(*ROUNDS, *more, LAZY, "protocol.steps=16")
     assert [(row["kind"], row["byzantine"]) for row in result.removals] == [("banned", True)]

@@ -90,6 +90,6 @@ def test_what_could_not_act_is_refused(setting, key):
         build_small(setting)
 
 
-def test_a_stated_reset_changes_no_verified_job():
-    rounds = "learning.local_steps.count=2"
-    assert build_small(rounds, "learning.local_steps.moments=reset").manifest == build_small(rounds).manifest
+def test_a_stated_reset_changes_no_verified_job_without_replays():
+    rounds = ("learning.local_steps.count=2", "protocol.replay_steps=0")
+    assert build_small(*rounds, "learning.local_steps.moments=reset").manifest == build_small(*rounds).manifest

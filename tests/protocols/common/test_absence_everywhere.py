@@ -82,8 +82,7 @@ def test_a_dropout_in_all_reduce_costs_two_deadlines_at_most(sent):
 def test_a_dropout_in_verified_is_suspended_for_a_while_and_keeps_its_stake(exchange):
     job = {
         "protocol.exchange": exchange,
-        "protocol.verification": "sampled",  # a grace would suspend it for twice as long
-        "protocol.validators": 0,
+        "contracts.grace_percent": 0,  # a grace would suspend it for twice as long
         "beacon.group": "ideal",
         "contracts.assumed_byzantine": 1,
     }

@@ -11,10 +11,11 @@ from simdfl.protocols import PROTOCOLS
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.scenario import loads
 from simdfl.simulation import RunResult, build
+from tests.support.small_runs import ONE_VALIDATOR, SAMPLED
 
 TEXT = """
 name: sizes
-protocol: {verification: sampled, steps: 3, validators: 1}
+protocol: {steps: 3}
 peers: {count: 6}
 topology: {name: complete}
 beacon: {group: ideal}
@@ -23,7 +24,7 @@ learning: {batch_size: 16, evaluate_every: 100}
 """
 RESNET18 = """
 name: resnet18
-protocol: {verification: sampled, steps: 8, validators: 2}
+protocol: {steps: 8}
 beacon: {group: ideal}
 network: {uplink_mbps: 100, downlink_mbps: 100}
 learning: {model: {name: logistic}, evaluate_every: 100, nominal_parameters: 11_200_000, nominal_flops: 3.3e9}
@@ -80,7 +81,8 @@ def test_the_four_parts_of_a_step_add_up_to_it() -> None:
 
 
 def test_figures_say_how_likely_a_lie_is_met() -> None:
-    assert run_figures(run("verified", MLP))["detection_probability"] == pytest.approx(1 / 5)
+    assert run_figures(run("verified", MLP))["detection_probability"] == 1
+    assert run_figures(run("verified", MLP, *ONE_VALIDATOR))["detection_probability"] == pytest.approx(1 / 5)
     assert run_figures(run("all_reduce", MLP))["detection_probability"] is None
 
 
@@ -92,7 +94,7 @@ def test_nominal_operations_need_nominal_parameters() -> None:
 @pytest.mark.slow
 def test_assurance_of_a_resnet18_among_sixteen_costs_copies_of_gradients_and_two_validators() -> None:
     """14 contributors send 15 copies each, where plain parts take two: 7 times the bytes, and little beside."""
-    loaded = loads(RESNET18, "resnet18")
+    loaded = loads(RESNET18, "resnet18", [SAMPLED])
     ours, twin = (run_figures(build(s).run()) for s in (loaded.scenario, loaded.baselines["twin"]))
     assert (ours["control_bytes"] + ours["beacon_bytes"]) / twin["gradient_bytes"] < 0.01
     assert ours["validation_share"] == pytest.approx(2 / 16, abs=0.02)

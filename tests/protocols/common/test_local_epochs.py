@@ -8,6 +8,7 @@ from simdfl.learning.poison import Shortened
 from simdfl.learning.sampling import batch_seed
 from simdfl.results.export.trained import own_tree
 from tests.support.audited_run import audit_with_head, build_run, found, left_open
+from tests.support.small_runs import SAMPLED
 
 PROTOCOLS = ["verified", "btard", "all_reduce", "parameter_server", "gossip_sgd", "async_gossip"]
 SIZES = [3, 8, 9, 20, 5, 16, 100, 12]
@@ -50,7 +51,7 @@ def test_time_grows_with_the_samples_and_nobody_misses_a_deadline(protocol):
 
 @pytest.mark.parametrize("protocol", ["verified", "btard"])
 def test_a_validator_spends_the_time_of_its_targets_samples(protocol):
-    world = build_run(f"protocol.name={protocol}", *UNEVEN, EPOCHS, *SLOW)
+    world = build_run(SAMPLED, f"protocol.name={protocol}", *UNEVEN, EPOCHS, *SLOW)
     spent = []
     for peer in world.peers:
         peer.watch = lambda index, _, kind, began_s, ended_s: spent.append((kind, index, ended_s - began_s))
@@ -116,11 +117,9 @@ def test_the_anchor_is_renewed_after_a_shortened_round():
     ],
     ids=["epochs", "portable epochs", "canaries", "among honest", "full", "portable full", "rate 0"],
 )
-def test_validators_and_the_audit_recompute_it(settings, tmp_path):
+def test_checkers_and_the_audit_recompute_it(settings, tmp_path):
     attack = "adversaries=[{name: sign_flip, peers: [6]}]"
-    result = build_run(
-        *settings, attack, "protocol.steps=12", "protocol.validators=3", "contracts.assumed_byzantine=1"
-    ).run()
+    result = build_run(*settings, attack, "protocol.steps=12", "contracts.assumed_byzantine=1").run()
     assert [row["peer"] for row in result.removals] == [6]
     outcome = audit_with_head(tmp_path / "run", result)
     assert not found(outcome)

@@ -8,7 +8,7 @@ from simdfl.kernel import Environment
 from simdfl.peers.processor import RANKS, Processor
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation import build
-from tests.support.small_runs import attack, build_small, events, removed, weights_agree
+from tests.support.small_runs import UNCHECKED, attack, build_small, events, removed, weights_agree
 
 HEAVY = (
     "peers.count=8",
@@ -141,7 +141,7 @@ def test_default_deadlines_bear_a_dispute_of_each_validator_and_each_attacker_in
 
 def test_peers_compute_ahead_only_while_their_device_is_idle():
     """Voting fills the wait for finality, which would otherwise be credited to the next gradient too."""
-    world = build_small(*HEAVY, "chain.finality_blocks=60", "protocol.steps=3")
+    world = build_small(*UNCHECKED, *HEAVY, "chain.finality_blocks=60", "protocol.steps=3")
     peer, credited = world.peers[0], []
     spend, reveal = peer.spend, peer.opening.reveal
 

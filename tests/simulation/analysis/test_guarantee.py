@@ -26,7 +26,7 @@ SAFE = {
     "contracts.assumed_byzantine": 3,
 }
 SAMPLED = {"protocol.validators": 2, "protocol.checks": 0, "protocol.rollback_steps": 9}
-CHECKED = ("protocol.checks=all", "protocol.rollback_steps=auto", "protocol.validators=0", "protocol.steps=4")
+CHECKED = ("protocol.steps=4",)
 
 
 def simulate(changes, base=SAFE):

@@ -9,16 +9,18 @@ from simdfl.results.text.headline import finding
 from tests.support.audited_run import audit_with_head
 from tests.support.small_runs import (
     DEVICES_DIFFER,
+    NO_REPEATS,
+    NO_ROLLBACKS,
     PARTITIONED,
     ROLLING_BACK,
     STRETCHES,
+    UNCHECKED,
     attack,
     calm_run,
     run_small,
     seated_at,
 )
 
-UNCHECKED = "protocol.validators=0"
 TOP_K = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}}"
 TWICE = "adversaries=[{name: sign_flip, peers: [8, 9], start_step: 2, period: 3}]"
 
@@ -31,7 +33,7 @@ def counts(result):
 
 @pytest.mark.parametrize("more", [(), (PARTITIONED,), (TOP_K,), (DEVICES_DIFFER,), STRETCHES])
 def test_invalid_gradients_count_although_nobody_has_noticed_them(more):
-    _, result = run_small(UNCHECKED, TWICE, "contracts.assumed_byzantine=2", *more)
+    _, result = run_small(*UNCHECKED, TWICE, "contracts.assumed_byzantine=2", *more)
     assert counts(result) == [0, 0, 2, 2, 2, 4, 4, 4]
     assert (result.summary["invalid_gradients_kept"], result.summary["harm_remains"]) == (4, "final")
 
@@ -59,7 +61,7 @@ class Denying(SignFlip):
 
 
 def test_what_a_behaviour_says_of_itself_does_not_matter():
-    _, result = run_small(UNCHECKED, seated_at(Denying, [9]))
+    _, result = run_small(*UNCHECKED, seated_at(Denying, [9]))
     assert (result.summary["invalid_gradients_kept"], result.summary["harm_remains"]) == (1, "final")
 
 
@@ -75,7 +77,7 @@ class Withholding(SignFlip):
 
 @pytest.mark.parametrize(("more", "kept"), [((), 0), ((TOP_K,), 1)])
 def test_a_gradient_that_is_not_included_counts_only_once_its_residual_is(more, kept):
-    job = (UNCHECKED, "contracts.assumed_byzantine=2", "protocol.steps=14")
+    job = (*UNCHECKED, "contracts.assumed_byzantine=2", "protocol.steps=14")
     world, result = run_small(*job, seated_at(Withholding, [9]), *more)
     history = world.chain.history
     assert 9 not in history.counted[2]
@@ -91,7 +93,7 @@ class Persisting(Withholding):
 
 
 def test_an_invalid_gradient_counts_beside_those_that_its_residual_carries():
-    job = (UNCHECKED, "contracts.assumed_byzantine=2", "protocol.steps=14", TOP_K)
+    job = (*UNCHECKED, "contracts.assumed_byzantine=2", "protocol.steps=14", TOP_K)
     world, result = run_small(*job, seated_at(Persisting, [9]))
     committed = [step for step in range(2, 14) if 9 in world.chain.history.posted[step]]
     assert counts(result)[-1] == len(committed)
@@ -100,12 +102,12 @@ def test_an_invalid_gradient_counts_beside_those_that_its_residual_carries():
 @pytest.mark.parametrize(
     "job",
     [
-        (attack("sign_flip"),),
-        (attack("false_remainder", 2), TOP_K, "contracts.assumed_byzantine=2"),
-        (attack("aggregation_shift", 2, size=0.1), PARTITIONED),
+        (attack("sign_flip"), NO_ROLLBACKS),
+        (attack("false_remainder", 2), TOP_K, NO_ROLLBACKS),
+        (attack("aggregation_shift", 2, size=0.1), PARTITIONED, NO_ROLLBACKS),
         (*ROLLING_BACK, "protocol.steps=20", "adversaries=[{name: sign_flip, count: 2, start_step: 19}]"),
     ],
-    ids=["spot checks", "residuals", "sums", "rollbacks"],
+    ids=["convictions", "residuals", "sums", "rollbacks"],
 )
 def test_the_count_is_that_of_an_audit_that_recomputes_all_gradients(job, tmp_path):
     _, result = run_small(*job)
@@ -114,8 +116,7 @@ def test_the_count_is_that_of_an_audit_that_recomputes_all_gradients(job, tmp_pa
 
 
 def test_a_rollback_takes_its_steps_out_of_the_count_and_out_of_the_net_speed_up():
-    job = ("protocol.checks=all", "protocol.rollback_steps=auto", UNCHECKED)
-    _, result = run_small(*job, "adversaries=[{name: sign_flip, peers: [9], start_step: 3}]")
+    _, result = run_small(NO_REPEATS, "adversaries=[{name: sign_flip, peers: [9], start_step: 3}]")
     assert counts(result) == [0, 0, 0, 1, 0, 0, 0, 0]
     used = [row["updates_used"] for row in result.steps]
     share = sum(used[1:3] + used[5:]) / sum(used[1:])
@@ -131,7 +132,7 @@ def test_other_protocols_have_no_count_and_lose_no_steps(protocol):
 
 def test_the_summary_opens_with_the_count_unless_it_is_zero():
     job = {
-        "protocol": {"verification": "sampled", "steps": 4, "validators": 0},
+        "protocol": {"steps": 4, "checks": 0, "validators": 0},
         "beacon": {"group": "ideal"},
         "peers": {"count": 7},
     }

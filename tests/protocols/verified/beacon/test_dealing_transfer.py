@@ -14,7 +14,15 @@ from simdfl.peers.powers import Powers
 from simdfl.simulation import World
 from tests.support.attackers import refuse_requests
 from tests.support.interference import delay_messages, stay_offline_at
-from tests.support.small_runs import dealers, events, liars_of, playing, rested, usual_world
+from tests.support.small_runs import (
+    PENALISING,
+    dealers,
+    events,
+    liars_of,
+    playing,
+    sidelined,
+    usual_world,
+)
 
 
 class AllButOne(Byzantine):
@@ -76,7 +84,7 @@ def test_fetching_missing_transcripts_does_not_get_a_peer_on_a_slow_link_penalis
     world = narrow_world(AllButOne, 9, 32, 1, "beacon.scheme=pvss_scrape", "protocol.steps=20")
     result = world.run()
     assert (result.completed, result.removals, events(world, "Fined")) == (True, [], [])
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
     assert dealers(world, 16) == set(range(32))
 
 
@@ -84,7 +92,7 @@ def test_fetching_missing_transcripts_does_not_get_a_peer_on_a_slow_link_penalis
 def test_selective_delivery_of_transcripts_suspends_no_honest_peer_among_a_hundred() -> None:
     world = narrow_world(AllButOne, 32, 100, 5, "protocol.steps=18")
     assert world.run().completed
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
 
 
 class OnlyOne(Byzantine):
@@ -108,7 +116,7 @@ class OnlyOne(Byzantine):
 @pytest.mark.slow
 def test_delayed_requests_for_transcripts_do_not_abort_the_job() -> None:
     """Only one honest peer has the attackers' transcripts. Its late responses must still be accepted."""
-    world = narrow_world(OnlyOne, 5, 20, 2, "protocol.steps=15")
+    world = narrow_world(OnlyOne, 5, 20, 2, PENALISING, "protocol.steps=15")
     delay_messages(world, 4.1, lambda message, target: (message.topic, target) == ("DEALING?", min(world.honest)))
     assert world.run().completed
     assert len(events(world, "Recovered")) == 5
@@ -123,7 +131,7 @@ def test_on_slow_links_a_job_can_survive_the_crash_of_the_only_first_holder_of_t
     """
 
     def ends_well(seed: int) -> bool:
-        world = narrow_world(OnlyOne, 9, 32, 1, "protocol.steps=15", seed=seed)
+        world = narrow_world(OnlyOne, 9, 32, 1, PENALISING, "protocol.steps=15", seed=seed)
         stay_offline_at(world, [min(world.honest)], 2000.0, "Confirmed", receiver=min(world.honest))
         return world.run().completed
 

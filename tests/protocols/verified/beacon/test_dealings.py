@@ -22,15 +22,15 @@ from simdfl.scenario import load
 from simdfl.simulation import World, build
 from tests.support.interference import stay_offline_at
 from tests.support.small_runs import (
-    ONE_VALIDATOR,
+    PENALISING,
     build_small,
     dealers,
     events,
     playing,
     removed,
-    rested,
     run_small,
     seated_at,
+    sidelined,
 )
 
 OUTAGE = ("contracts.assumed_byzantine=2", "protocol.steps=30", "beacon.epoch_outputs=16", "contracts.deal_s=60")
@@ -134,7 +134,7 @@ def dealt_late(world: Any) -> set[int]:
 def test_dealers_censored_by_full_blocks_get_a_reopened_dealing_phase(liar: type[Byzantine]) -> None:
     """The job must complete, and nobody may be suspended."""
     world, result = run_small(playing(liar), "protocol.steps=10")
-    assert (result.completed, dealt_late(world), rested(world)) == (True, world.honest, set())
+    assert (result.completed, dealt_late(world), sidelined(world)) == (True, world.honest, set())
 
 
 class Last(Byzantine):
@@ -180,8 +180,8 @@ class Last(Byzantine):
 def test_transcripts_given_to_one_honest_peer_spread_in_time_for_reconstruction() -> None:
     """Peers must fetch them in different orders, so that they can also serve each other."""
     many = ("peers.count=30", "beacon.scheme=pvss_scrape", "protocol.steps=16", "learning.evaluate_every=16")
-    overrides = [*many, playing(Last, 9)]
-    world = build(load("home_dsl", [*ONE_VALIDATOR, *overrides]).scenario)
+    overrides = [*many, PENALISING, playing(Last, 9)]
+    world = build(load("home_dsl", overrides).scenario)
     assert world.run().completed
     assert len(events(world, "Recovered")) == 9
 
@@ -265,7 +265,7 @@ def test_peers_that_have_not_dealt_do_not_count_against_a_gradients_availability
     No update is skipped.
     """
     monkeypatch.setattr("contracts_model.beacon.MOST_CHANCES", 0)  # as if they had missed all
-    world = build_small(playing(Denier, 2), *OUTAGE)
+    world = build_small(PENALISING, playing(Denier, 2), *OUTAGE)
     interrupt_dealing(world, 3, 35.0)
     result = world.run()
     assert len(dealers(world, 16)) == 7
@@ -396,7 +396,7 @@ def test_censoring_dealers_for_twelve_cheap_blocks_gets_none_of_them_suspended()
     )
     world, result = run_small(seated_at(Timekeeper, [12, 13, 14, 15]), *job, *chain, seed=8)
     assert dealt_late(world) >= set(Timekeeper.victims)
-    assert (rested(world), result.removals) == (set(), [])
+    assert (sidelined(world), result.removals) == (set(), [])
 
 
 class KeyThief(Byzantine):

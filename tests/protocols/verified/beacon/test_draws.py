@@ -7,6 +7,7 @@ import pytest
 
 from simdfl.scenario import loads
 from simdfl.simulation import build
+from tests.support.small_runs import SAMPLED
 
 JOB = """
 name: draws
@@ -19,7 +20,7 @@ OTHER_SETTINGS = [
     "name=another",
     "protocol.steps=4",
     "protocol.clip_radius=2",
-    "protocol.verification=sampled",
+    SAMPLED,
     "protocol.exchange=partitioned",
     "contracts.commit_s=1000",
     "contracts.assumed_byzantine=1",

@@ -18,6 +18,7 @@ from tests.support.attackers import refuse_requests
 from tests.support.interference import delay_calls, delay_messages, delay_some_calls, hold_up, stay_offline_at
 from tests.support.small_runs import (
     DEVICES_DIFFER,
+    PENALISING,
     STRETCHES,
     default_channel,
     events,
@@ -25,6 +26,7 @@ from tests.support.small_runs import (
     playing,
     removed,
     rested,
+    sidelined,
     usual_world,
 )
 
@@ -60,7 +62,9 @@ def test_a_challenged_honest_peer_is_not_ejected_when_all_its_evidence_is_delaye
     """Requests, evidence and votes are each delayed by eight blocks, so voters must request all
     evidence at once.
     """
-    world = usual_world("chain.profile=ethereum_l1", "protocol.steps=16", *shown, playing(SawNothing, 3))
+    world = usual_world(
+        PENALISING, "chain.profile=ethereum_l1", "protocol.steps=16", *shown, playing(SawNothing, 3)
+    )
 
     def is_held(message: Any, target: int) -> bool:
         return message.topic.startswith("SHOW") and any(
@@ -92,7 +96,7 @@ def test_delaying_blocks_or_transcripts_by_eight_blocks_suspends_no_dealer(topic
 
     world.chain.on_block.append(hold)
     assert world.run().completed
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 @pytest.mark.parametrize(
@@ -180,11 +184,17 @@ def test_a_late_transcript_is_accepted_although_its_confirmations_are_censored_f
     assert rested(world) == set(range(10)) - world.honest
 
 
-def test_a_reopened_dealing_phase_without_new_transcripts_causes_no_early_confirmation() -> None:
-    """Otherwise, a peer that never deals could make all others pay for one more transaction."""
-    world = usual_world(playing(Idler), "peers.count=10", "protocol.steps=1")
+@pytest.mark.parametrize(("policy", "confirmations"), [((), 1), ((PENALISING,), 2)], ids=["pause", "penalise"])
+def test_a_reopened_dealing_phase_without_new_transcripts_causes_no_early_confirmation(
+    policy: tuple[str, ...], confirmations: int
+) -> None:
+    """Otherwise, a peer that never deals could make all others pay for one more transaction.
+
+    Each chance has one confirmation, and a job that pauses omits those that add nothing.
+    """
+    world = usual_world(*policy, playing(Idler), "peers.count=10", "protocol.steps=1")
     assert world.run().completed
-    assert [fields["receiver"] for fields in events(world, "Confirmed")].count(min(world.honest)) == 2
+    assert [fields["receiver"] for fields in events(world, "Confirmed")].count(min(world.honest)) == confirmations
 
 
 def world_with_a_late_dealer() -> Any:
@@ -215,7 +225,7 @@ def test_all_peers_hold_a_late_transcript_by_the_time_its_first_holder_confirms_
 
     world.peers[0].chain.submit = count_holders
     assert world.run().completed
-    assert holders[1:] == [10, 10]
+    assert holders[1:] == [10]
     confirmed = [read_mask(fields["dealers"]) for fields in events(world, "Confirmed") if fields["receiver"] == 0]
     assert confirmed[:2] == [list(range(9)), list(range(10))]  # only the last call counts
 
@@ -347,7 +357,7 @@ def test_a_transcript_posted_after_the_fetching_period_is_confirmed_only_in_the_
     late.preparation._deal = deal_late
     assert world.run().completed
     confirmed = [read_mask(fields["dealers"]) for fields in events(world, "Confirmed") if fields["receiver"] == 0]
-    assert [9 in dealers for dealers in confirmed] == [False, True, True]  # twice in the second chance
+    assert [9 in dealers for dealers in confirmed] == [False, True]
 
 
 def test_a_sidechain_run_ends_only_after_delayed_withdrawals_are_included() -> None:

@@ -11,7 +11,7 @@ from simdfl.scenario.from_python import load_given
 from simdfl.simulation import build
 
 JOB = {
-    "protocol": {"verification": "sampled", "steps": 4, "validators": 2},
+    "protocol": {"steps": 4},
     "peers": {"count": 8},
     "learning": {
         "model": "logistic",
@@ -35,11 +35,11 @@ CONDITIONS = {
     "chain": {"chain.profile": "arbitrum"},
     "blocks": {"chain.block_time_s": 12},
     "deadline": {"contracts.commit_s": 1000},
-    "pausing": {"contracts.absence": "pause"},
+    "penalising": {"contracts.absence": "penalise"},
     "epochs": {"beacon.epoch_outputs": 3},
     "trusted dealer": {"beacon.scheme": "ideal"},
 }
-UNCLIPPED = {"protocol.validators": 0, "protocol.clip_radius": 1e6}
+UNCLIPPED = {"protocol.clip_radius": 1e6}
 
 
 def run(*changes):
@@ -61,11 +61,13 @@ def test_a_condition_that_leaves_out_no_update_changes_no_weight(condition):
 
 
 def test_without_the_key_other_epochs_change_the_draws():
-    unpaired = {"beacon.paired": False}
+    unpaired = {"beacon.paired": False, "contracts.absence": "penalise"}  # so that an epoch packs its secrets
     assert not np.array_equal(run(unpaired).params, run(unpaired, CONDITIONS["epochs"]).params)
 
 
-@pytest.mark.parametrize("changes", [{}, {"beacon.scheme": "ideal"}, {"protocol.name": "btard"}])
+@pytest.mark.parametrize(
+    "changes", [{}, {"beacon.scheme": "ideal"}, {"protocol.name": "btard", "protocol.validators": 0}]
+)
 def test_the_batches_are_those_of_the_twin(changes):
     twin = run({"protocol.name": "all_reduce"}).params
     assert run(UNCLIPPED, changes).params == pytest.approx(twin, abs=1e-5)

@@ -24,6 +24,7 @@ from tests.support.attackers import Silent, ask
 from tests.support.interference import stay_offline_at
 from tests.support.small_runs import (
     LARGE,
+    PENALISING,
     attack,
     build_small,
     dealers,
@@ -98,7 +99,7 @@ def test_a_dealer_that_does_not_pack_its_secrets_is_excluded() -> None:
 
     With one transcript for each output, others could not verify them in time.
     """
-    world = build_small(playing(Silent), "protocol.steps=2")
+    world = build_small(PENALISING, playing(Silent), "protocol.steps=2")
     [liar] = set(range(10)) - set(world.honest)
     beacon, scheme = world.peers[liar].beacon, world.peers[liar].job.scheme
     make = world.peers[liar].preparation._make_dealings
@@ -135,7 +136,7 @@ def deal_to_few(world: World, receivers: int) -> None:
 @pytest.mark.parametrize("receivers", [1, 4])
 def test_a_withheld_secret_is_recovered_although_its_transcript_was_sent_to_too_few_peers(receivers: int) -> None:
     """The others must fetch it from the honest peers that have it."""
-    world = build_small(playing(Silent), "protocol.steps=6", "contracts.assumed_byzantine=2")
+    world = build_small(PENALISING, playing(Silent), "protocol.steps=6", "contracts.assumed_byzantine=2")
     deal_to_few(world, receivers)
     result = world.run()
     assert result.completed
@@ -161,7 +162,7 @@ class Hoarder(Silent):
 
 def test_state_sync_requests_do_not_starve_requests_for_transcripts() -> None:
     """Attack: withhold a secret, and keep the peers that hold its transcript busy uploading weights."""
-    world = build_small(playing(Hoarder), *LARGE, "protocol.steps=6")
+    world = build_small(PENALISING, playing(Hoarder), *LARGE, "protocol.steps=6")
     deal_to_few(world, 4)
     result = world.run()
     assert result.completed
@@ -216,7 +217,7 @@ def test_a_peer_that_deals_late_is_not_punished_for_a_canary(late_s: float, rest
 def test_a_withheld_secret_is_recovered_when_transcripts_are_verified_on_chain() -> None:
     """Peers need their shares in this mode too."""
     proven = ("beacon.verification=on_chain", "contracts.deal_s=200", "contracts.assumed_byzantine=2")
-    _, result = run_small(*proven, "protocol.steps=7", attack("withhold_reveal", 1))
+    _, result = run_small(PENALISING, *proven, "protocol.steps=7", attack("withhold_reveal", 1))
     assert result.completed
     assert reasons(result) == {"withheld its secret"}
 
@@ -256,8 +257,8 @@ def test_the_shortest_allowed_dealing_phase_suffices_to_prove_a_transcript_inval
     monkeypatch.setitem(DEVICES, "laptop_cpu", replace(DEVICES["laptop_cpu"], group_exp_s=0.02))
     settings = (playing(BadDealer, 2), "contracts.assumed_byzantine=2", "protocol.steps=15")
     with pytest.raises(UserError, match=r"deal_s: 66 s is too short"):
-        build_small(*settings, "beacon.epoch_outputs=16", "contracts.deal_s=66")
-    world = build_small(*settings, "beacon.epoch_outputs=16", "contracts.deal_s=68")
+        build_small(PENALISING, *settings, "beacon.epoch_outputs=16", "contracts.deal_s=66")
+    world = build_small(PENALISING, *settings, "beacon.epoch_outputs=16", "contracts.deal_s=68")
     first, second = sorted(set(range(10)) - set(world.honest))
     world.peers[first].behaviour.is_first = True
     world.peers[second].gossip = lambda message, is_needed: None
@@ -301,7 +302,9 @@ class Hasty(Byzantine):
 
 def test_after_a_mass_outage_peers_reveal_their_own_secrets_before_any_shares_are_sent() -> None:
     """Reconstruction would also expose the future secrets that are packed into the same transcripts."""
-    world = build_small(playing(Hasty, 3), "protocol.steps=14", "beacon.epoch_outputs=16", "contracts.deal_s=66")
+    world = build_small(
+        PENALISING, playing(Hasty, 3), "protocol.steps=14", "beacon.epoch_outputs=16", "contracts.deal_s=66"
+    )
     stay_offline_at(world, world.honest, 100.0, "Locked", output=3)
     assert world.run().completed
     assert len(read_mask(events(world, "Withheld")[0]["dealers"])) == 7
@@ -343,9 +346,9 @@ def test_attackers_that_are_first_in_the_order_of_recovery_cannot_abort_the_job(
     """
     job = (playing(FirstInLine, 5), "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=60")
     with pytest.raises(UserError, match="recover_s") as refused:
-        build_small(*job, "contracts.recover_s=1")
+        build_small(PENALISING, *job, "contracts.recover_s=1")
     least = enough(refused.value)["recover_s"]
-    world = build_small(*job, f"contracts.recover_s={least}", "contracts.deal_s=null")
+    world = build_small(PENALISING, *job, f"contracts.recover_s={least}", "contracts.deal_s=null")
     for liar in liars_of(world):  # they let their turns pass
         world.peers[liar].recovery._recover_all = lambda *anything: (nothing for nothing in ())
     result = world.run()
@@ -369,7 +372,7 @@ class Jammer(Byzantine):
 def test_flooding_the_chain_node_with_bulk_messages_does_not_block_the_recovery_of_a_secret() -> None:
     """Its link is shared per connection, so 30,000 junk messages must not crowd out honest transactions."""
     job = (playing(Jammer), "peers.count=20", "protocol.steps=4", "contracts.recover_s=null")
-    world = build_small(*job, "contracts.deal_s=null")
+    world = build_small(PENALISING, *job, "contracts.deal_s=null")
     world.network.narrow_line(world.network.host, 1 / 1000)  # so that a thousandth of the messages is enough
     result = world.run()
     assert result.outcome == "completed"

@@ -17,16 +17,21 @@ from simdfl.learning.engine.gradients import GradientHandle
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from tests.support.attackers import ask
+from tests.support.draws import always_check, always_validate
 from tests.support.small_runs import (
     DEVICES_DIFFER,
     LARGE,
+    SAMPLED,
     STRETCHES,
     build_small,
     events,
+    finish,
+    liars_of,
     playing,
     reasons,
     removed,
     run_small,
+    sidelined,
 )
 
 
@@ -47,11 +52,13 @@ class Peeker(Byzantine):
                     self.coalition.notes["knew"] = True
 
 
-def test_a_validator_cannot_obtain_the_canary_seed_before_it_attests() -> None:
+def test_a_validator_cannot_obtain_the_canary_seed_before_it_attests(monkeypatch: pytest.MonkeyPatch) -> None:
     """The seed would tell a lazy validator whether there is a canary, and leak a secret of the next
     beacon output.
     """
-    world, _ = run_small(playing(Peeker, 3), "protocol.canary_permille=300")
+    world = build_small(SAMPLED, playing(Peeker, 3), "protocol.canary_permille=300")
+    always_validate(monkeypatch, liars_of(world))
+    finish(world)
     notes = world.peers[min(set(range(10)) - set(world.honest))].behaviour.shared_notes()
     assert notes["asked"]
     assert "knew" not in notes
@@ -86,11 +93,14 @@ ROUNDS = ("learning.local_steps={count: 5, optimiser: {name: adamw, learning_rat
 
 @pytest.mark.slow
 @pytest.mark.parametrize("settings", [(), ROUNDS, (DEVICES_DIFFER,), ("learning.compression.name=float16",)])
-def test_a_canary_cannot_be_told_from_honest_updates_without_recomputation(settings: tuple[str, ...]) -> None:
+def test_a_canary_cannot_be_told_from_honest_updates_without_recomputation(
+    settings: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A lazy validator that compares only simple statistics of the updates must be slashed."""
-    # In 30 steps, the draws miss the lazy one with a probability of 0.8³⁰, which is 0.1 %.
-    always = ("protocol.canary_permille=1000", "protocol.steps=30", "protocol.validators=2")
-    _, result = run_small(playing(Glancer), *always, *settings)
+    always = ("protocol.canary_permille=1000", "protocol.steps=12")
+    world = build_small(SAMPLED, playing(Glancer), *always, *settings)
+    always_validate(monkeypatch, liars_of(world))
+    result = finish(world)
     assert reasons(result) == {"did not look"}
 
 
@@ -120,9 +130,13 @@ class Saviour(LazyValidator):
                     powers.call("court", "accuse", 2, fields["step"] - 1, lazy, tips=9)
 
 
-def test_a_lazy_validator_is_convicted_even_if_a_colluder_accuses_it_first() -> None:
+def test_a_lazy_validator_is_convicted_even_if_a_colluder_accuses_it_first(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Attack: front-run the honest challenge, and lose the dispute so that nobody can open it again."""
-    world, result = run_small(playing(Saviour, 2), "protocol.canary_permille=1000", "protocol.steps=16")
+    world = build_small(SAMPLED, playing(Saviour, 2), "protocol.canary_permille=1000", "protocol.steps=16")
+    always_validate(monkeypatch, {min(liars_of(world))})
+    result = finish(world)
     liars = set(range(10)) - world.honest
     assert (max(liars), min(liars)) in {(case["accuser"], case["suspect"]) for case in events(world, "Accused")}
     assert min(liars) in removed(result, "banned", byzantine=True)
@@ -156,19 +170,24 @@ class Nothing(Byzantine):
 
 
 @pytest.mark.slow
-def test_an_undetectable_canary_gets_no_honest_validator_banned() -> None:
+def test_an_undetectable_canary_gets_no_honest_validator_banned(monkeypatch: pytest.MonkeyPatch) -> None:
     """Attack: send a zero update, in which a relative error is zero, and accuse the validator that
     approves it.
     """
     more = ("protocol.canary_permille=1000", "protocol.steps=10", "protocol.validators=3")
-    world, result = run_small(*STRETCHES, playing(Nothing, 3), *more)
+    world = build_small(*STRETCHES, playing(Nothing, 3), *more)
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     assert any(case["kind"] == 2 for case in events(world, "Accused"))
     assert not removed(result, "banned", byzantine=False)
 
 
 @pytest.mark.slow
-def test_canaries_expose_a_validator_that_recomputes_no_segment_of_local_steps() -> None:
+def test_canaries_expose_a_validator_that_recomputes_no_segment_of_local_steps(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """It only compares the update with the last checkpoint, so a canary must not be visible there."""
+    always_validate(monkeypatch, {2, 5})
     world = build_small(*STRETCHES, "protocol.canary_permille=500", "protocol.steps=16", "protocol.validators=3")
     for lazy in (2, 5):
         world.peers[lazy].checks._is_close = lambda *arguments: True  # it repeats no stretch
@@ -190,9 +209,13 @@ class Dutiful(Byzantine):
 
 
 @pytest.mark.parametrize("settings", [(), (DEVICES_DIFFER,), pytest.param(STRETCHES, marks=pytest.mark.slow)])
-def test_an_invalid_gradient_is_convicted_even_when_a_canary_was_due(settings: tuple[str, ...]) -> None:
-    all_plant = ("protocol.canary_permille=1000", "protocol.steps=30", "protocol.validators=2")
-    _, result = run_small(playing(Dutiful), *all_plant, *settings)
+def test_an_invalid_gradient_is_convicted_even_when_a_canary_was_due(
+    settings: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    all_plant = ("protocol.canary_permille=1000", "protocol.steps=12")
+    world = build_small(playing(Dutiful), *all_plant, *settings)
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     assert reasons(result) == {"wrong gradient"}
 
 
@@ -202,7 +225,7 @@ def test_disputes_about_canaries_suspend_nobody_even_with_gigabytes_of_evidence(
     long = (*LARGE, *STRETCHES, "peers.device=gpu_h100", "learning.nominal_parameters=300000000")
     world, _ = run_small(*long, "protocol.canary_permille=300", "protocol.steps=12")
     assert events(world, "Accused")
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 @pytest.mark.slow

@@ -20,7 +20,11 @@ from tests.support.plain_job import plain_weights
 from tests.support.small_runs import (
     CHANNEL,
     DEVICES_DIFFER,
+    NO_GRACE,
+    NO_ROLLBACKS,
     PARTITIONED,
+    PENALISING,
+    UNCHECKED,
     build_small,
     calm_run,
     events,
@@ -28,9 +32,9 @@ from tests.support.small_runs import (
     removed,
     run_small,
     seated_at,
+    sidelined,
 )
 
-CHECKED = ("protocol.checks=all", "protocol.rollback_steps=auto", "protocol.validators=0")
 CANARIES = "protocol.canary_permille=300"
 SLOW_GRADIENTS = ("learning.nominal_parameters=1000", "learning.nominal_flops=1.5625e+10", "peers.speed_spread=0")
 """A gradient takes 10 s: 32 samples on a device with 5e10 operations a second."""
@@ -70,7 +74,7 @@ def test_the_stated_probability_counts_the_sets_of_checkers_with_an_honest_peer(
 
 
 def test_checkers_follow_from_the_output_after_the_commitments():
-    world, _ = calm_run("protocol.checks=2", "protocol.validators=0", "protocol.steps=2")
+    world, _ = calm_run("protocol.checks=2", "protocol.steps=2")
     assigned = draw_checkers(world.chain.history.randomness[1], range(10), range(10), 2)
     assert [peer.counters.recomputed[0] for peer in world.peers] == [set(assigned[peer]) for peer in range(10)]
 
@@ -79,10 +83,12 @@ def test_checkers_follow_from_the_output_after_the_commitments():
 
 
 def test_one_invalid_gradient_is_convicted_and_undone_without_any_validator(tmp_path):
-    world, result = run_small(*CHECKED, striking(3))
+    world, result = run_small(striking(3))
     [ban] = result.removals
     assert (ban["peer"], world.job.terms.rollback_steps, world.job.terms.checks) == (9, 9, 3)
-    assert result.params == pytest.approx(plain_weights(world, [0, 1, 2, *range(ban["step"] + 1, 8)]), abs=1e-5)
+    assert result.params == pytest.approx(
+        plain_weights(world, [0, 1, 2, *range(ban["step"] + 1, len(result.steps))]), abs=1e-5
+    )
     assert result.assurance[0]["detection_probability"] == 1
     outcome = audit_with_head(tmp_path / "run", result)
     assert (outcome.verdict, outcome.undoing.invalid_undone, outcome.least_chance) == ("clean", 1, 1)
@@ -93,7 +99,7 @@ def test_one_invalid_gradient_is_convicted_and_undone_without_any_validator(tmp_
     "more",
     [
         (PARTITIONED,),
-        (PARTITIONED, "contracts.absence=pause", "protocol.arithmetic.name=portable"),
+        (PARTITIONED, PENALISING, "protocol.arithmetic.name=portable"),
         ("network.knowledge=local", "protocol.validators=2"),
         ("learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.1}}",),
         ("learning.compression={name: top_k, params: {chunk: 64, keep: 8}, error_feedback: 0}",),
@@ -104,7 +110,7 @@ def test_one_invalid_gradient_is_convicted_and_undone_without_any_validator(tmp_
     ids=lambda more: more[0][:30],
 )
 def test_three_colluding_peers_that_strike_once_leave_a_clean_model(more, tmp_path):
-    _, result = run_small(*CHECKED, "protocol.steps=10", *more, striking(3, (7, 8, 9)))
+    _, result = run_small("protocol.steps=10", *more, striking(3, (7, 8, 9)))
     assert removed(result, "banned", True)
     assert not any(not row["byzantine"] for row in result.removals)
     assert audit_with_head(tmp_path / "run", result).verdict == "clean"
@@ -113,11 +119,15 @@ def test_three_colluding_peers_that_strike_once_leave_a_clean_model(more, tmp_pa
 @pytest.mark.extended
 @pytest.mark.parametrize("more", [(), SLOW_GRADIENTS])
 def test_attackers_of_the_last_step_are_all_slashed_and_the_final_and_settled_weights_are_clean(more, tmp_path):
-    _, result = run_small(*CHECKED, *more, "protocol.steps=20", striking(19, (7, 8, 9)))
+    _, result = run_small(*more, "protocol.steps=20", striking(19, (7, 8, 9)))
     assert removed(result, "banned", True) == {7, 8, 9}
     assert result.summary["harm_remains"] is None
     final = audit_with_head(tmp_path / "final", result)
-    assert (final.verdict, final.undoing.undone, final.undoing.invalid_undone) == ("clean", [[19, 19]], 3)
+    assert (final.verdict, final.undoing.undone, final.undoing.invalid_undone) == (
+        "clean",
+        [[19, 20]],
+        3,
+    )  # step 20 is idle
     assert audit_with_head(tmp_path / "settled", result, settled=True).verdict == "clean"
 
 
@@ -127,7 +137,7 @@ def test_a_checker_challenges_one_invalid_gradient_after_another(rollbacks, monk
     """The contract allows it one open challenge of a step, and here no other peer checks."""
     monkeypatch.setattr(checker, "assign_with_substitutes", lambda *_: {})
     monkeypatch.setattr(checker, "drawn_checkers", lambda *_: {0: [7, 8, 9]})
-    _, result = run_small(*CHECKED, f"protocol.rollback_steps={rollbacks}", striking(1, (7, 8, 9)))
+    _, result = run_small(f"protocol.rollback_steps={rollbacks}", striking(1, (7, 8, 9)))
     assert removed(result, "banned", True) == {7, 8, 9}
 
 
@@ -155,7 +165,7 @@ class ShieldedByOther(Shielded):
 @pytest.mark.parametrize(("attack", "peers"), [(Shielded, [9]), (ShieldedByOther, [8, 9])])
 @pytest.mark.parametrize("knowledge", ["shared", "local"])
 def test_a_false_challenge_does_not_shield_an_invalid_gradient(attack, peers, knowledge, tmp_path):
-    world, result = run_small(*CHECKED, seated_at(attack, peers), f"network.knowledge={knowledge}")
+    world, result = run_small(seated_at(attack, peers), f"network.knowledge={knowledge}")
     assert "false accusation" in reasons(result)
     assert (removed(result, "banned", True), removed(result, "banned", False)) == (set(peers), set())
     assert 9 in world.chain.history.counted[3]
@@ -169,7 +179,7 @@ def test_a_false_challenge_does_not_shield_an_invalid_gradient(attack, peers, kn
 def test_checkers_change_neither_the_weights_nor_the_transactions_of_an_undisturbed_job():
     """Not even with canaries, which mismatch, and whose challenger would be slashed."""
     world, result = run_small("protocol.checks=3", CANARIES)
-    _, plain = calm_run(CANARIES)
+    _, plain = calm_run("protocol.checks=0", CANARIES)
     assert sum(len(peer.planted) for peer in world.peers) > 5
     assert np.array_equal(result.params, plain.params)
     assert (result.removals, result.summary["transactions"]) == ([], plain.summary["transactions"])
@@ -189,7 +199,8 @@ class HiddenCanary(Byzantine):
 @pytest.mark.extended
 def test_a_canary_whose_seed_is_not_on_chain_does_not_frame_its_checkers():
     """Its contributor could disclose the seed to the voters alone. The run reports the spared gradient."""
-    world, result = run_small(*CHECKED, "protocol.canary_permille=1000", seated_at(HiddenCanary, [9]))
+    canaries = ("protocol.canary_permille=1000", "protocol.validators=0")
+    world, result = run_small(*canaries, seated_at(HiddenCanary, [9]))
     assert world.job.unchallenged == {(3, 9)}
     assert not events(world, "Accused")
     assert "unchallenged_gradients" in codes(result)
@@ -205,7 +216,7 @@ def test_a_canary_whose_seed_is_not_on_chain_does_not_frame_its_checkers():
 )
 def test_a_job_that_needs_evidence_refuses_checkers(evidence):
     with pytest.raises(UserError, match=r"protocol\.checks: checkers"):
-        build_small(*CHECKED, evidence)
+        build_small("protocol.checks=all", "protocol.replay_steps=0", evidence)
 
 
 # ---- membership
@@ -214,14 +225,14 @@ def test_a_job_that_needs_evidence_refuses_checkers(evidence):
 @pytest.mark.extended
 def test_a_newcomer_that_cheats_on_probation_is_banned_before_it_contributes():
     cheater = "adversaries=[{name: sybil_join, count: 1, params: {join_step: 2, works: false}}]"
-    world, result = run_small(*CHECKED, "contracts.probation_steps=4", "protocol.steps=14", cheater)
+    world, result = run_small("contracts.probation_steps=4", "protocol.steps=14", cheater)
     [newcomer] = removed(result, "banned", True)
     assert not any(newcomer in included for included in world.chain.history.counted.values())
 
 
 @pytest.mark.extended
 def test_a_peer_that_leaves_still_checks_its_last_step_and_one_that_crashes_lowers_the_share():
-    one = ("protocol.checks=1", "protocol.validators=0", "contracts.assumed_byzantine=2")
+    one = ("protocol.checks=1", NO_ROLLBACKS, "contracts.assumed_byzantine=2")
     _, left = run_small(*one, "membership=[{count: 2, leave_step: 3}]")
     assert left.summary["recomputed_share"] == 1
     world, crashed = run_small(*one, "faults=[{name: crash, peers: [4], start_step: 3}]")
@@ -235,18 +246,18 @@ def test_a_peer_that_leaves_still_checks_its_last_step_and_one_that_crashes_lowe
 @pytest.mark.extended
 @pytest.mark.parametrize("checks", [1, 3])
 def test_a_check_that_does_not_fit_into_the_exchange_costs_one_gradient(checks):
-    world, result = run_small(*SLOW_GRADIENTS, f"protocol.checks={checks}", "protocol.validators=0")
+    world, result = run_small(*SLOW_GRADIENTS, f"protocol.checks={checks}")
     step_s = np.diff([row["finished_s"] for row in result.steps])[1:].mean()
     assert step_s == pytest.approx(10 * (1 + checks), rel=0.02)
     assert (result.summary["free_checks"], result.summary["recomputed_share"]) == (0, 1)
-    assert not events(world, "Rests")
+    assert not sidelined(world)
     assert "unfinished_checks" not in codes(result)
 
 
 @pytest.mark.extended
 def test_the_checks_that_are_called_free_cost_no_time_and_one_more_does():
     job = (*SLOW_GRADIENTS, "chain.block_time_s=12", "contracts.deal_s=null", "protocol.steps=7")
-    plain = run_small(*job)[1].summary
+    plain = run_small(*job, *UNCHECKED)[1].summary
     free, dearer = (
         run_small(*job, f"protocol.checks={plain['free_checks'] + more}")[1].summary for more in (0, 1)
     )
@@ -257,10 +268,17 @@ def test_the_checks_that_are_called_free_cost_no_time_and_one_more_does():
 
 @pytest.mark.extended
 def test_under_a_deadline_too_short_for_its_checks_a_peer_drops_some_and_is_never_late():
-    job = (*SLOW_GRADIENTS, "protocol.checks=9", "contracts.commit_s=80", "protocol.steps=16")
+    job = (
+        *SLOW_GRADIENTS,
+        "protocol.checks=9",
+        "contracts.commit_s=80",
+        PENALISING,
+        NO_ROLLBACKS,
+        "protocol.steps=16",
+    )
     world, result = run_small(*job)
     assert result.outcome == "completed"
-    assert not events(world, "Rests")
+    assert not sidelined(world)
     assert result.summary["validations_per_step"] < 8 * 9
     assert {"tight_deadlines", "unfinished_checks"} <= codes(result)
 
@@ -269,7 +287,7 @@ def test_under_a_deadline_too_short_for_its_checks_a_peer_drops_some_and_is_neve
 def test_a_slow_peers_idle_time_decides_how_many_checks_are_free():
     """The straggler computes for 30 s of a step, so it has no time for a check, although all others have."""
     straggler = "faults=[{name: straggler, peers: [0], params: {factor: 3}}]"
-    _, result = run_small(*SLOW_GRADIENTS, straggler, "protocol.validators=0", "protocol.steps=7")
+    _, result = run_small(*SLOW_GRADIENTS, straggler, *UNCHECKED, NO_GRACE, "protocol.steps=7")
     assert result.summary["free_checks"] == 0
 
 
@@ -278,9 +296,9 @@ def test_all_checkers_of_a_gradient_share_one_recomputation_in_real_time(monkeyp
     reports = []
     report = Plan.report
     monkeypatch.setattr(Plan, "report", lambda *given: reports.append(1) or report(*given))
-    _, plain = run_small(PARTITIONED, "protocol.validators=0")
+    _, plain = run_small(PARTITIONED, *UNCHECKED)
     assert len(reports) == 8 * 10  # by its contributor; the publication shares that
-    _, result = run_small(*CHECKED, PARTITIONED)
+    _, result = run_small(PARTITIONED)
     assert len(reports) == 2 * 8 * 10
     assert result.summary["engine"]["computed"] == plain.summary["engine"]["computed"]
 
@@ -299,6 +317,6 @@ class LoneStriker(SignFlip):
 def test_with_one_checker_invalid_gradients_escape_as_often_as_the_formula_says():
     """One of three colluding peers strikes once in each run, and escapes if its checker colludes: 2 in 9."""
     runs = 150
-    job = ("protocol.checks=1", "protocol.validators=0", "protocol.steps=2", seated_at(LoneStriker, [7, 8, 9]))
+    job = ("protocol.checks=1", "protocol.steps=2", seated_at(LoneStriker, [7, 8, 9]))
     escapes = sum(not run_small(*job, seed=seed)[1].removals for seed in range(runs))
     assert escapes / runs == pytest.approx(2 / 9, abs=2.5 * sqrt(2 / 9 * 7 / 9 / runs))

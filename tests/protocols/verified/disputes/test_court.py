@@ -23,17 +23,23 @@ from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.arithmetic import Tolerant
 from simdfl.scenario import load
-from simdfl.simulation import World, build
+from simdfl.simulation import RunResult, World, build
 from tests.support.attackers import ask
+from tests.support.draws import always_check, always_validate, never_draw, search
 from tests.support.interference import delay_messages
 from tests.support.small_runs import (
     DEVICES_DIFFER,
     LARGE,
+    PENALISING,
+    SAMPLED,
     STRETCHES,
     TUNED,
+    UNCHECKED,
     attack,
     build_small,
     events,
+    finish,
+    liars_of,
     playing,
     reasons,
     removed,
@@ -75,14 +81,18 @@ class Hesitant(Byzantine):
 
 
 @pytest.mark.slow
-def test_an_attacker_that_discloses_its_evidence_at_the_last_moment_is_still_convicted() -> None:
+def test_an_attacker_that_discloses_its_evidence_at_the_last_moment_is_still_convicted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """It also keeps its canary seed off the chain.
 
     With a block every 12 s, voters must still get to request it.
     """
     slow = ("chain.profile=ethereum_l1", "contracts.deal_s=200", "contracts.register_s=120")
     private = ("learning.privacy.data=private", "protocol.canary_permille=200", "protocol.steps=24")
-    _, result = run_small(playing(Hesitant, 2), *private, *slow, "beacon.epoch_outputs=16", seed=2)
+    world = build_small(playing(Hesitant, 2), *private, *slow, "beacon.epoch_outputs=16")
+    never_draw(monkeypatch, liars_of(world))
+    result = finish(world)
     assert len(removed(result, "banned", byzantine=True)) == 1
     assert not removed(result, "banned", byzantine=False)
 
@@ -95,9 +105,13 @@ class Moody(RefuseToShow):
         return turn.step % 2 == 1
 
 
-def test_undecided_disputes_of_a_banned_peer_do_not_keep_the_run_from_ending() -> None:
+def test_undecided_disputes_of_a_banned_peer_do_not_keep_the_run_from_ending(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     hides = ("learning.privacy.data=private", "contracts.assumed_byzantine=2", playing(Moody, 2))
-    world, result = run_small(*hides, "protocol.validators=4", "protocol.steps=12", seed=7)
+    world = build_small(PENALISING, *hides, "protocol.validators=4", "protocol.steps=12")
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     closed = {fields["case"] for fields in events(world, "Closed")}
     waiting = {fields["suspect"] for fields in events(world, "Accused") if fields["case"] not in closed}
     assert waiting & removed(result, "banned", byzantine=True)
@@ -127,10 +141,14 @@ class Cornered(Byzantine):
 
 
 @pytest.mark.slow
-def test_gradients_of_a_peer_that_withholds_evidence_from_voters_are_excluded_early() -> None:
+def test_gradients_of_a_peer_that_withholds_evidence_from_voters_are_excluded_early(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """It has nothing left to lose, so its gradients must not be included for both voting periods."""
     private = ("learning.privacy.data=private", "contracts.assumed_byzantine=2", "protocol.steps=40")
-    world, result = run_small(*private, playing(Cornered, 2))
+    world = build_small(PENALISING, *private, playing(Cornered, 2))
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     found_s, counted_s = dict[int, int](), dict[int, int]()
     for block in world.chain.blocks:
         for event in block.events:
@@ -197,7 +215,7 @@ class Crowd(Byzantine):
 def test_a_challenged_peer_whose_link_is_too_slow_for_its_evidence_is_not_slashed() -> None:
     """The dispute is adjourned until the evidence arrives, and then the false challengers are banned."""
     period = ("contracts.vote_s=300", "network.host=ideal")  # it only just suffices for the links
-    world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", *period, seed=4)
+    world = build_small(SAMPLED, playing(Crowd, 2), *LARGE, "protocol.steps=14", *period)
 
     def get_narrower(block: Any) -> None:
         for event in block.events:
@@ -215,10 +233,13 @@ def test_a_challenged_peer_whose_link_is_too_slow_for_its_evidence_is_not_slashe
 
 @pytest.mark.slow
 @pytest.mark.parametrize("hearings", [1.5, 6.0])
-def test_a_peer_that_goes_offline_after_accusing_a_lazy_validator_is_not_slashed(hearings: float) -> None:
+def test_a_peer_that_goes_offline_after_accusing_a_lazy_validator_is_not_slashed(
+    hearings: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Only it can disclose the private samples behind its canary, so the voters must wait."""
     private = ("learning.privacy.data=private", "protocol.canary_permille=1000", "protocol.steps=14")
-    world = build_small(attack("lazy_validator", 1), *private, "contracts.assumed_byzantine=2", seed=2)
+    world = build_small(attack("lazy_validator", 1), *private, "contracts.assumed_byzantine=2")
+    always_validate(monkeypatch, liars_of(world))
     away: list[int] = []
 
     def lose_connection(block: Any) -> None:
@@ -252,8 +273,8 @@ def test_the_shortest_allowed_voting_period_suffices_to_upload_evidence_to_all_v
         accused,
     )
     with pytest.raises(UserError, match=r"contracts\.vote_s: 90 s .* at least 1165"):
-        build_small(*larger, "contracts.vote_s=90")
-    world, result = run_small(*larger, "contracts.vote_s=1165")
+        build_small(SAMPLED, *larger, "contracts.vote_s=90")
+    world, result = run_small(SAMPLED, *larger, "contracts.vote_s=1165")
     assert events(world, "Accused")
     assert not result.removals
 
@@ -382,13 +403,13 @@ class Hurried(Byzantine):
         return 1000.0 if (turn.step, self._role(turn)) == (4, 2) else 0.0
 
 
-def test_a_dispute_stays_open_until_the_canary_seed_is_revealed() -> None:
+def test_a_dispute_stays_open_until_the_canary_seed_is_revealed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Attack: a colluder challenges at once, and another slows the step, so that voting would end
     without a verdict.
     """
-    world, result = run_small(
-        playing(Hurried, 3), "protocol.canary_permille=100", "contracts.commit_s=450", seed=3
-    )
+    world = build_small(playing(Hurried, 3), "protocol.canary_permille=100", "contracts.commit_s=450")
+    never_draw(monkeypatch, liars_of(world))
+    result = finish(world)
     assert removed(result, "banned", byzantine=True) == {min(set(range(10)) - set(world.honest))}
     assert not removed(result, "banned", byzantine=False)
 
@@ -426,7 +447,7 @@ def test_voters_that_were_offline_during_a_step_can_still_convict_its_attacker()
     """A colluder challenges while too few voters have that step's weights, so the returning ones
     must fetch them.
     """
-    world = build_small(playing(Opportunist, 3), "protocol.steps=16", "protocol.validators=1")
+    world = build_small(playing(Opportunist, 3), "protocol.steps=16", *UNCHECKED)
     take_two_offline(world)
     result = world.run()
     assert removed(result, "banned", byzantine=True) == {min(set(range(10)) - set(world.honest))}
@@ -463,7 +484,7 @@ class Dawdler(Opportunist):
 
 def test_a_voter_that_received_weights_twice_can_still_vote_in_a_second_dispute() -> None:
     """Attackers answer its state-sync request late, after an honest peer has answered."""
-    world = build_small(playing(Dawdler, 3), "protocol.steps=18", "protocol.validators=1", seed=3)
+    world = build_small(playing(Dawdler, 3), "protocol.steps=18", *UNCHECKED)
     take_two_offline(world)
     liars = sorted(set(range(10)) - set(world.honest))
     for liar in liars:
@@ -537,7 +558,7 @@ def test_evidence_reaches_voters_despite_brief_outages_of_their_links(
 
 
 def test_replayed_validator_requests_do_not_duplicate_the_upload_of_evidence() -> None:
-    world, shown = build_small(*LARGE, "protocol.steps=5"), Counter[tuple[int, int, int]]()
+    world, shown = build_small(SAMPLED, *LARGE, "protocol.steps=5"), Counter[tuple[int, int, int]]()
     send = world.network.send
 
     def repeat(message: Message, target: int, source: int | None = None) -> bool:
@@ -585,27 +606,20 @@ class Latecomer(Byzantine):
 
 def test_a_false_accusation_of_a_validator_at_the_end_of_the_dispute_window_is_slashed() -> None:
     """Voters must still have the weights from which that validator recomputed."""
-    world, result = run_small(playing(Latecomer), "protocol.steps=14", "contracts.assumed_byzantine=2")
+    world, result = run_small(SAMPLED, playing(Latecomer), "protocol.steps=14", "contracts.assumed_byzantine=2")
     assert reasons(result) == {"false accusation"}
     assert removed(result, "banned", byzantine=True) == set(range(10)) - set(world.honest)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("seed", "delay_s"), [(48, 0), (62, 0), (236, 60)])
-def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(seed: int, delay_s: int) -> None:
-    """A peer can have only one challenge open, and a gigabyte of evidence makes each last for steps.
-
-    With seed 62, the first ends after the last step. With seed 236, one peer must accuse three validators in
-    turn.
-    """
+def run_with_lazy_validators(seed: int, delay_s: int) -> tuple[World, RunResult]:
+    """Run a job with a gigabyte of evidence, which is delayed for the first dispute about a validator."""
     large = ("learning.nominal_parameters=1000000000", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
     shown = ("learning.compression={name: top_k, params: {chunk: 256, keep: 8}}", "learning.privacy.data=private")
     job = (
         "contracts.assumed_byzantine=3",
         "protocol.steps=12",
         "protocol.canary_permille=500",
-        "contracts.commit_s=435",  # the draws depend on it
-        "network.host=ideal",  # and on the other deadlines
+        "network.host=ideal",
         f"seed={seed}",
     )
     world = build(load("canaries", [*large, *TUNED, *shown, *job]).scenario)
@@ -616,7 +630,30 @@ def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(seed: in
         return bool(delay_s) and sent.topic.startswith("SHOW") and steps[:1] == [sent.step]
 
     delay_messages(world, delay_s, is_for_first_case)
-    result = world.run()
+    return world, world.run()
+
+
+def delayed_accusations(result: RunResult) -> list[int]:
+    """Return the steps in which a validator was accused three or more steps after its attestation."""
+    step, delayed = -1, []
+    for event in (event for block in result.blocks for event in block.events):
+        step += event.name == "StepOpened"
+        if event.name == "Accused" and event.fields["kind"] == Kind.CANARY and step - event.fields["step"] >= 3:
+            delayed.append(step)
+    return delayed
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("delay_s", "from_step"), [(0, 0), (0, 12), (60, 0)], ids=["in turn", "after the last step", "late evidence"]
+)
+def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(delay_s: int, from_step: int) -> None:
+    """A peer can have only one challenge open, and a gigabyte of evidence makes each last for steps."""
+    world, result = search(
+        lambda seed: run_with_lazy_validators(seed, delay_s),
+        lambda run: any(step >= from_step for step in delayed_accusations(run[1])),
+    )
+    history = world.chain.history
     lazy = {
         draw.validator
         for step, draws in history.draws.items()
@@ -627,9 +664,3 @@ def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(seed: in
     }
     # Compression can drop a planted error: then honest validators call that gradient right, too.
     assert set() < lazy - world.honest <= removed(result, "banned", byzantine=True)
-    step, waited = 0, []
-    for event in (event for block in result.blocks for event in block.events):
-        step += event.name == "StepOpened"
-        if event.name == "Accused" and event.fields["kind"] == Kind.CANARY:
-            waited.append(step - event.fields["step"])
-    assert max(waited) > 3, "no accusation had to wait with this seed: choose another one"

@@ -20,7 +20,16 @@ from simdfl.protocols.verified.peer import SeenPhase
 from simdfl.protocols.verified.requests import Requests
 from tests.support.attackers import ask
 from tests.support.interference import delay_some_calls, hold_up
-from tests.support.small_runs import enough, events, liars_of, playing, usual_world
+from tests.support.small_runs import (
+    NO_GRACE,
+    PENALISING,
+    enough,
+    events,
+    liars_of,
+    playing,
+    sidelined,
+    usual_world,
+)
 
 LARGE_ROUNDS = (
     "peers.count=20",
@@ -39,9 +48,9 @@ LARGE_ROUNDS = (
 
 
 def shortest_s(deadline: str) -> int:
-    """Return the least value that simdfl allows for a deadline of that job."""
+    """Return the least value that simdfl allows for a deadline of that job, if it does not pause."""
     with pytest.raises(UserError) as refused:
-        usual_world(*LARGE_ROUNDS, f"contracts.{deadline}=1")
+        usual_world(*LARGE_ROUNDS, PENALISING, f"contracts.{deadline}=1")
     return enough(refused.value)[deadline]
 
 
@@ -98,7 +107,7 @@ def test_flooding_voters_with_junk_evidence_gets_no_honest_peer_removed() -> Non
 
     The job must complete, with at most four skipped updates.
     """
-    world = usual_world(*LARGE_ROUNDS, "protocol.steps=110", playing(Babbler, 4))
+    world = usual_world(PENALISING, *LARGE_ROUNDS, "protocol.steps=110", playing(Babbler, 4))
     result = world.run()
     assert (result.outcome, [row for row in result.removals if not row["byzantine"]]) == ("completed", [])
     # Peers with much to show have to rest. So up to four steps changed nothing, in two of ten draws.
@@ -129,7 +138,7 @@ class Waylayer(Babbler):
 def test_the_shortest_commit_deadline_lets_a_validator_also_download_evidence_as_a_voter() -> None:
     """Attackers send it junk evidence just when it is sampled to check an honest peer."""
     shortest = f"contracts.commit_s={shortest_s('commit_s')}"
-    world = usual_world(*LARGE_ROUNDS, shortest, "protocol.steps=30", playing(Waylayer, 4))
+    world = usual_world(*LARGE_ROUNDS, PENALISING, shortest, "protocol.steps=30", playing(Waylayer, 4))
     world.run()
     history = world.chain.history
     found = [
@@ -166,7 +175,9 @@ class Grumbler(Byzantine):
 def test_frequent_canaries_do_not_open_disputes_faster_than_evidence_can_be_uploaded() -> None:
     """Otherwise, the backlog would get honest peers ejected."""
     job = (setting for setting in LARGE_ROUNDS if "local_steps" not in setting)
-    world = usual_world(*job, "protocol.canary_permille=500", "protocol.steps=300", playing(Grumbler, 4), seed=4)
+    world = usual_world(
+        PENALISING, *job, "protocol.canary_permille=500", "protocol.steps=300", playing(Grumbler, 4)
+    )
     assert world.run().removals == []
     assert sum(not count["counted"] for count in events(world, "Counted")) < 30
 
@@ -202,7 +213,7 @@ def test_a_peer_in_several_disputes_with_large_evidence_delays_its_commitment(
 
     The peer must not be suspended even if the adversary then keeps the commitment off the chain for 17 blocks.
     """
-    world = usual_world(*job, "protocol.steps=2")
+    world = usual_world(*job, NO_GRACE, "protocol.steps=2")
     suspect = 3
     world.chain.history.cases_against = lambda peer: cases * (peer == suspect)
     held_s = (8 + 9) * world.chain.profile.block_time_s
@@ -212,7 +223,7 @@ def test_a_peer_in_several_disputes_with_large_evidence_delays_its_commitment(
     world.run()
     opened_s = [world.peers[0].chain.opened_in[step].timestamp_s for step in (0, 1)]
     assert (opened_s[1] - opened_s[0] > 0.45 * world.job.terms.commit_s) == waits
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 def test_a_challenged_peer_stops_delaying_its_commitment_when_one_dispute_is_left() -> None:
@@ -546,8 +557,8 @@ def test_evidence_needed_again_for_a_second_dispute_is_not_treated_as_a_repeat()
     """
     job = ("peers.count=20", "learning.privacy.data=private", "protocol.canary_permille=200", "protocol.steps=60")
     large = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
-    same_draws = ("network.host=ideal", "output.audit=false")  # deadlines enter the draws that this seed gives
-    world = usual_world(*job, *large, *same_draws, playing(Framer, 4), seed=2)
+    plain = ("network.host=ideal", "output.audit=false")
+    world = usual_world(PENALISING, *job, *large, *plain, playing(Framer, 4))
     notes = world.peers[min(liars_of(world))].behaviour.coalition.notes
     notes["world"] = world
     result = world.run()

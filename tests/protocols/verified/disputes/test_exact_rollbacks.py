@@ -11,10 +11,12 @@ from contracts_model.draw import draw_checkers
 from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.verified.disputes.substitutes import Attendance, assign_with_substitutes, with_substitutes
 from simdfl.simulation.recording.observer import RunStopped
-from tests.protocols.verified.disputes.test_checkers import CHECKED, SLOW_GRADIENTS, codes, striking
+from tests.protocols.verified.disputes.test_checkers import SLOW_GRADIENTS, codes, striking
 from tests.support.audited_run import audit_with_head
+from tests.support.draws import always_check, search
 from tests.support.plain_job import plain_weights
 from tests.support.small_runs import (
+    NO_REPEATS,
     PARTITIONED,
     build_small,
     calm_run,
@@ -22,15 +24,14 @@ from tests.support.small_runs import (
     rested,
     run_small,
     seated_at,
+    sidelined,
     weights_agree,
 )
-
-PAUSING = "contracts.absence=pause"
 
 
 def assert_undone(world, result, undone):
     """The result is that of a plain loop without these steps, and all honest peers that are left hold it."""
-    steps = world.job.terms.steps
+    steps = len(result.steps)
     assert result.completed
     assert (result.summary["undone_steps"], result.summary["invalid_gradients_kept"]) == (len(undone), 0)
     surviving = [step for step in range(steps) if step not in undone]
@@ -40,9 +41,9 @@ def assert_undone(world, result, undone):
     assert all(row["byzantine"] for row in result.removals if row["kind"] == "banned")
 
 
-def checkers_of(peer, step, count, *job):
+def checkers_of(peer, step, count, *job, seed=1):
     """Return the checkers of a gradient; an attack changes no draws before its step has ended."""
-    history = calm_run(*job)[0].chain.history
+    history = calm_run(*job, seed=seed)[0].chain.history
     drawn = draw_checkers(history.randomness[step + 1], range(10), range(10), count)
     return {checker for checker, checked in drawn.items() if peer in checked}
 
@@ -78,7 +79,7 @@ def test_without_a_majority_a_dispute_shields_no_gradient_and_nobody_is_slashed(
     """Five of ten peers vote: two honest ones are gone, and the attackers abstain."""
     gone = "faults=[{name: crash, peers: [0, 1], start_step: 1}]"
     attackers = seated_at(BehindADispute, [7, 8, 9])
-    world, result = run_small(*CHECKED, PAUSING, "contracts.pause_s=600", gone, attackers, *more)
+    world, result = run_small("contracts.pause_s=600", gone, attackers, *more)
     assert_undone(world, result, {4, 5})
     assert (result.removals, 9 in rested(world)) == ([], True)
     for level in (0, 2):
@@ -100,7 +101,7 @@ class BannedFirst(SignFlip):
 
 
 def test_the_gradient_of_a_peer_that_is_already_banned_is_challenged_and_undone():
-    world, result = run_small(*CHECKED, *SLOW_GRADIENTS, seated_at(BannedFirst, [9]))
+    world, result = run_small(*SLOW_GRADIENTS, seated_at(BannedFirst, [9]))
     [ban] = result.removals
     assert ban["reason"] == "false accusation"
     [(at, target)] = world.chain.history.rollbacks.targets.items()
@@ -124,7 +125,6 @@ class Flooding(Byzantine):
 def test_a_flood_of_false_challenges_undoes_nothing_and_makes_no_honest_peer_late(absence):
     """Each voter must recompute 24 gradients of 10 s, which takes longer than a commitment may."""
     job = (
-        *CHECKED,
         *SLOW_GRADIENTS,
         "protocol.steps=14",
         f"contracts.absence={absence}",
@@ -134,19 +134,19 @@ def test_a_flood_of_false_challenges_undoes_nothing_and_makes_no_honest_peer_lat
     assert len(events(world, "Accused")) == 24
     assert_undone(world, result, ())
     assert {row["peer"] for row in result.removals} == {7, 8, 9}
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
 
 
 def test_a_ban_for_a_withheld_secret_undoes_nothing():
     silent = "adversaries=[{name: withhold_reveal, peers: [5], start_step: 4}]"
-    world, result = run_small(*CHECKED, "beacon.scheme=commit_reveal", silent)
+    world, result = run_small("beacon.scheme=commit_reveal", silent)
     assert world.chain.history.banned == {5}
     assert_undone(world, result, ())
 
 
 def test_lazy_validators_are_slashed_and_undo_nothing():
     lazy = "adversaries=[{name: lazy_validator, peers: [8, 9]}]"
-    job = (*CHECKED, "protocol.validators=3", "protocol.canary_permille=1000", "protocol.steps=10")
+    job = ("protocol.validators=3", "protocol.canary_permille=1000", "protocol.steps=10")
     _, result = run_small(*job, lazy)
     assert result.removals
     assert (result.summary["undone_steps"], result.summary["invalid_gradients_kept"]) == (0, 0)
@@ -154,8 +154,8 @@ def test_lazy_validators_are_slashed_and_undo_nothing():
 
 @pytest.mark.parametrize("steps", [1, 40])
 def test_a_number_of_steps_acts_like_auto_and_the_run_says_so(steps):
-    _, auto = calm_run(*CHECKED, striking(3))
-    _, numbered = run_small(*CHECKED, striking(3), f"protocol.rollback_steps={steps}")
+    _, auto = calm_run(striking(3))
+    _, numbered = run_small(striking(3), f"protocol.rollback_steps={steps}")
     assert np.array_equal(numbered.params, auto.params)
     assert codes(numbered) - codes(auto) == {"inert_key"}
     assert "nothing_settled" not in codes(auto)
@@ -176,8 +176,8 @@ def test_a_checker_that_has_missed_the_step_before_its_checks_were_due_does_not_
 
 
 def test_a_checker_that_acts_only_in_the_due_step_and_then_vanishes_gets_a_substitute():
-    job = (*CHECKED, "protocol.checks=1")
-    world, _ = calm_run(*job)
+    job = ("protocol.checks=1",)
+    world, _ = calm_run(*job, seed=1)
     [checker] = checkers_of(9, 1, 1, *job)
 
     def owing(*missed):
@@ -198,7 +198,7 @@ def test_peers_outside_the_ring_take_over_if_too_few_of_it_are_left():
 @pytest.mark.parametrize(("step", "undone"), [(2, {2, 3, 4, 5}), (6, {6, 7}), (7, {7})])
 def test_substitutes_find_the_invalid_gradient_whose_checkers_have_crashed(step, undone, tmp_path):
     """For the last two steps they check after the job has ended."""
-    job = (*CHECKED, PAUSING, "contracts.assumed_byzantine=2")
+    job = ("contracts.assumed_byzantine=2",)
     checkers = sorted(checkers_of(9, step, 2, *job))
     crash = f"faults=[{{name: crash, peers: {checkers}, start_step: {step + 1}}}]"
     world, result = run_small(*job, striking(step), crash)
@@ -215,10 +215,12 @@ class Twice(SignFlip):
 
 
 def test_with_one_checker_a_conviction_also_uncovers_the_gradient_that_had_escaped():
-    job = (*CHECKED, "protocol.checks=1", "protocol.steps=10")
-    [accomplice], [honest] = (checkers_of(9, step, 1, *job) for step in (2, 4))
-    assert accomplice != honest
-    world, result = run_small(*job, seated_at(Twice, [accomplice, 9]))
+    job = ("protocol.checks=1", "protocol.steps=10")
+    seed, [accomplice], _ = search(
+        lambda seed: (seed, checkers_of(9, 2, 1, *job, seed=seed), checkers_of(9, 4, 1, *job, seed=seed)),
+        lambda case: case[1] != case[2],
+    )
+    world, result = run_small(*job, seated_at(Twice, [accomplice, 9]), seed=seed)
     assert list(world.chain.history.rollbacks.targets.values()) == [4, 2]
     assert_undone(world, result, range(2, 7))
 
@@ -226,9 +228,9 @@ def test_with_one_checker_a_conviction_also_uncovers_the_gradient_that_had_escap
 # ---- the result
 
 
-@pytest.mark.parametrize("more", [(), (PARTITIONED, PAUSING)])
+@pytest.mark.parametrize("more", [(), (PARTITIONED,)])
 def test_after_a_strike_in_the_last_step_the_result_is_the_state_before_it(more):
-    world, result = run_small(*CHECKED, *more, "learning.evaluate_every=1", striking(7, (7, 8, 9)))
+    world, result = run_small(NO_REPEATS, *more, "learning.evaluate_every=1", striking(7, (7, 8, 9)))
     assert_undone(world, result, {7})
     before, last = result.steps[-2:]
     assert (
@@ -239,7 +241,7 @@ def test_after_a_strike_in_the_last_step_the_result_is_the_state_before_it(more)
 
 def test_a_run_that_ends_during_a_dispute_precedes_the_challenged_gradient_and_says_so():
     accusing = "adversaries=[{name: false_accusation, peers: [9], start_step: 3, stop_step: 4}]"
-    world = build_small(*CHECKED, accusing)
+    world = build_small(accusing)
     for peer in world.peers:
         peer.court._send = lambda number: None
 
@@ -251,11 +253,12 @@ def test_a_run_that_ends_during_a_dispute_precedes_the_challenged_gradient_and_s
     result = world.run()
     assert result.params == pytest.approx(plain_weights(world, range(2)), abs=1e-5)
     assert "untallied_challenge" in codes(result)
-    assert "untallied_challenge" not in codes(calm_run(*CHECKED, striking(7))[1])
+    assert "untallied_challenge" not in codes(calm_run(striking(7))[1])
 
 
-def test_a_challenged_canary_whose_sender_has_crashed_is_undone_as_nobody_can_clear_it():
-    job = (*CHECKED, "protocol.validators=3", "protocol.canary_permille=1000", "protocol.steps=30")
+def test_a_challenged_canary_whose_sender_has_crashed_is_undone_as_nobody_can_clear_it(monkeypatch):
+    job = ("protocol.validators=3", "protocol.canary_permille=1000", "protocol.steps=30")
+    always_check(monkeypatch, {0, 1})
     world, result = run_small(*job, "faults=[{name: crash, peers: [0, 1], start_step: 4}]")
     [adjourned, *_] = events(world, "Adjourned")
     step = world.chain.history.cases[adjourned["case"]]["step"]
@@ -269,7 +272,7 @@ def test_a_challenged_canary_whose_sender_has_crashed_is_undone_as_nobody_can_cl
 @pytest.mark.parametrize("exchange", ["whole", "partitioned"])
 def test_a_peer_that_has_synced_past_an_invalid_step_fetches_the_state_before_it(exchange):
     """The tally comes after peer 0 has returned, and more than a window after the invalid step."""
-    world = build_small(*CHECKED, PAUSING, "protocol.steps=26", f"protocol.exchange={exchange}", striking(5))
+    world = build_small(NO_REPEATS, "protocol.steps=26", f"protocol.exchange={exchange}", striking(5))
     held = []
     for peer in world.peers:
         peer.court._send = lambda number, send=peer.court._send: held.append((send, number))
@@ -296,7 +299,7 @@ def test_a_peer_that_has_synced_past_an_invalid_step_fetches_the_state_before_it
 
 
 def test_a_newcomer_follows_a_rollback_to_a_state_from_before_it_joined(tmp_path):
-    job = (*CHECKED, *SLOW_GRADIENTS, "peers.count=11", "contracts.probation_steps=2", "protocol.steps=18")
+    job = (*SLOW_GRADIENTS, "peers.count=11", "contracts.probation_steps=2", "protocol.steps=18")
     world, result = run_small(*job, "membership=[{count: 1, join_step: 5}]", striking(4))
     [at] = world.chain.history.rollbacks.targets
     assert_undone(world, result, range(4, at))
@@ -307,7 +310,7 @@ def test_a_newcomer_follows_a_rollback_to_a_state_from_before_it_joined(tmp_path
 
 def test_a_checker_takes_included_gradients_first_and_else_keeps_its_order():
     """It has one challenge for a step, which a gradient outside the model must not use up."""
-    world, _ = run_small("protocol.checks=3", "protocol.validators=0", "protocol.rollback_steps=auto")
+    world, _ = calm_run()
     peer, step = world.peers[0], 6
     first, *others = peer.checker._owed(0, step, step + 1)
     peer.history.counted[step].remove(first)

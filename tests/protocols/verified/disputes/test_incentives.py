@@ -29,7 +29,7 @@ from simdfl.cli import main
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.studies.incentives import stakes_of, verified_stakes
 from simdfl.units import ETHER
-from tests.support.small_runs import attack, playing, run_small
+from tests.support.small_runs import SAMPLED, attack, playing, run_small
 
 SHIPPED = sorted((Path(__file__).parents[4] / "scenarios").glob("*.yaml"))
 SIGMAS = 5.0
@@ -110,7 +110,7 @@ def test_lazy_validation_is_a_loss_exactly_in_the_scenarios_with_canaries() -> N
 def test_attackers_in_whole_runs_are_caught_at_the_predicted_rate_and_lose_money() -> None:
     hits, expected, trials = 0, 0.0, 0
     for seed in range(4):
-        world, result = run_small("protocol.steps=10", "protocol.validators=2", attack("sign_flip", 3), seed=seed)
+        world, result = run_small(SAMPLED, "protocol.steps=10", attack("sign_flip", 3), seed=seed)
         assert world.chain is not None
         liars = set(range(10)) - world.honest
         bans = {row["peer"]: row["step"] for row in result.removals if row["kind"] == "banned"}
@@ -201,7 +201,7 @@ def test_skipped_local_steps_are_caught_as_often_as_the_formula_says() -> None:
     )
     lied = banned = 0
     for seed in range(runs):
-        world, result = run_small(*shared, "learning.compression.name=top_k", seed=seed)
+        world, result = run_small(SAMPLED, *shared, "learning.compression.name=top_k", seed=seed)
         [liar] = set(range(10)) - world.honest
         assert world.chain is not None
         if liar in world.chain.history.roots[1]:  # else it validated in that round
@@ -224,7 +224,7 @@ def test_the_gas_refund_for_opening_a_step_never_exceeds_the_fee_paid() -> None:
     """After some steps the validators' storage slots are only overwritten, which costs less than new ones."""
     job = ("peers.count=40", "protocol.validators=16", "contracts.assumed_byzantine=2", "contracts.deal_s=null")
     fees = "chain.demand={load: 1.5, cap_wei: 60000000000}"
-    world, _ = run_small(*job, fees, "protocol.steps=14", playing(LastToOpen))
+    world, _ = run_small(SAMPLED, *job, fees, "protocol.steps=14", playing(LastToOpen))
     assert world.chain is not None
     gains = [
         event.fields["amount"] - receipt.fee_wei

@@ -1,9 +1,9 @@
 """A checker's duty lasts for the whole window of challenges, and covers the steps that it has missed."""
 
 from tests.support.interference import stay_offline_at
-from tests.support.small_runs import build_small, events, removed
+from tests.support.small_runs import NO_GRACE, build_small, events, removed
 
-WITHOUT_VALIDATORS = ("protocol.checks=1", "protocol.validators=0")
+ONE_CHECKER = "protocol.checks=1"
 LONG_STEPS = ("learning.nominal_parameters=1000", "learning.nominal_flops=3.125e+10", "peers.speed_spread=0")
 """A gradient takes 20 s, so that a challenge reaches the chain within the step in which it is sent."""
 ATTACKER, ATTACKED_STEP = 9, 1
@@ -25,7 +25,7 @@ def lose_challenges_before(world, peer, step):
 def test_a_checker_still_challenges_in_the_last_step_of_the_window():
     schedule = f"start_step: {ATTACKED_STEP}, stop_step: {ATTACKED_STEP + 1}"
     attack = f"adversaries=[{{name: sign_flip, peers: [{ATTACKER}], {schedule}}}]"
-    world = build_small(*WITHOUT_VALIDATORS, *LONG_STEPS, attack, "protocol.steps=12")
+    world = build_small(ONE_CHECKER, *LONG_STEPS, attack, "protocol.steps=12")
     last_step = ATTACKED_STEP + world.job.terms.window
     for peer in world.peers:
         lose_challenges_before(world, peer, last_step)
@@ -35,7 +35,7 @@ def test_a_checker_still_challenges_in_the_last_step_of_the_window():
 
 
 def test_a_returning_peer_checks_the_steps_that_it_has_missed():
-    world = build_small(*WITHOUT_VALIDATORS, "protocol.steps=10")
+    world = build_small(NO_GRACE, ONE_CHECKER, "protocol.steps=10")
     stay_offline_at(world, [1, 2], 150, "StepOpened", step=3)
     result = world.run()
     assert events(world, "Rests")

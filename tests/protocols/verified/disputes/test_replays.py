@@ -26,11 +26,13 @@ from spec import checker as spec
 from spec.encoding import integers, tagged, words
 from spec.operations import add, flush, mul, sub
 from spec.updates import State, centered_clip, compress, decompress
-from tests.protocols.verified.disputes.test_checkers import CHECKED, SLOW_GRADIENTS
+from tests.protocols.verified.disputes.test_checkers import SLOW_GRADIENTS
 from tests.support.audited_run import audit_with_head, found
 from tests.support.small_runs import (
     DEVICES_DIFFER,
+    NO_ROLLBACKS,
     PARTITIONED,
+    PENALISING,
     SMALL,
     build_small,
     calm_run,
@@ -42,10 +44,9 @@ from tests.support.small_runs import (
 PERIOD, STEPS = 4, 11
 TOP_K = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}}"
 ROUNDS = "learning.local_steps={count: 2, optimiser: {name: adamw, learning_rate: 0.01}}"
-REPLAYS = (*CHECKED, f"protocol.replay_steps={PERIOD}", f"protocol.steps={STEPS}", "contracts.deal_s=null")
+REPLAYS = (f"protocol.replay_steps={PERIOD}", f"protocol.steps={STEPS}", "contracts.deal_s=null")
 JOB = (*REPLAYS, TOP_K, ROUNDS, "learning.optimiser={name: sgd, learning_rate: 1}")
-GRACE = ("contracts.absence=pause", "contracts.grace_percent=25")
-TIMED = (*REPLAYS, TOP_K, *SLOW_GRADIENTS, *GRACE, "protocol.replay_steps=8", "protocol.steps=14")
+TIMED = (*REPLAYS, TOP_K, *SLOW_GRADIENTS, "protocol.replay_steps=8", "protocol.steps=14")
 slow = pytest.mark.slow
 
 
@@ -161,7 +162,7 @@ ATTACKS = {
     "all evidence withheld": (strike("refuse_to_show", 6),),
     "false challenges": (strike("false_accusation", 7),),
     "partitioned": (strike("sign_flip", 6), PARTITIONED),
-    "grace": (strike("sign_flip", 6), *GRACE),
+    "penalised absence": (strike("sign_flip", 6), PENALISING),
 }
 
 
@@ -219,10 +220,10 @@ class Flood(Byzantine):
 
 
 @slow
-@pytest.mark.parametrize("grace", [GRACE, ("contracts.absence=penalise", "contracts.grace_percent=0")])
-def test_false_challenges_late_in_a_long_period_do_not_keep_checkers_from_a_strike(grace, tmp_path):
+@pytest.mark.parametrize("policy", [(), (PENALISING,)], ids=["pause", "penalise"])
+def test_false_challenges_late_in_a_long_period_do_not_keep_checkers_from_a_strike(policy, tmp_path):
     groups = f"adversaries=[{strike('sign_flip', 33, [0])}, {{name: '{__name__}:Flood', peers: [8, 9]}}]"
-    world, result = run_small(*TIMED, *grace, "protocol.replay_steps=32", "protocol.steps=44", groups)
+    world, result = run_small(*TIMED, *policy, "protocol.replay_steps=32", "protocol.steps=44", groups)
     assert_clean(result, tmp_path, banned={0, 8, 9})
     assert not world.chain.history.rests.keys() & world.honest
     usual, one_replay_of_each = 44 * 4, 10 * 32
@@ -341,7 +342,7 @@ def test_a_straggler_and_a_slow_link_cost_at_most_a_fifth_more_than_without_stat
     ],
 )
 def test_what_replays_cannot_protect_is_refused_with_the_cure(change, cure):
-    others = ["protocol.rollback_steps=0", "contracts.assumed_byzantine=3"]
+    others = ["protocol.validators=0", NO_ROLLBACKS, "contracts.assumed_byzantine=3"]
     if change.startswith(("learning.privacy", "protocol.arithmetic")):
         others.append("protocol.checks=0")  # these would be refused first
     with pytest.raises(UserError, match=r"protocol\.replay_steps") as caught:

@@ -7,14 +7,13 @@ import pytest
 
 from simdfl.notices import as_notice
 from simdfl.protocols.verified.disputes.checks import Checks
-from tests.protocols.verified.disputes.test_checkers import CHECKED, SLOW_GRADIENTS
+from tests.protocols.verified.disputes.test_checkers import SLOW_GRADIENTS
 from tests.support.audited_run import audit_with_head
-from tests.support.small_runs import build_small, events, removed, run_small
+from tests.support.small_runs import NO_GRACE, NO_ROLLBACKS, PENALISING, build_small, events, removed, run_small
 
 STEPS = 14
-JOB = (*CHECKED, *SLOW_GRADIENTS, f"protocol.steps={STEPS}", "contracts.deal_s=null", "contracts.absence=pause")
+JOB = (*SLOW_GRADIENTS, f"protocol.steps={STEPS}", "contracts.deal_s=null")
 STRAGGLERS = "faults=[{name: straggler, peers: [0, 1, 2, 3]}]"
-GRACE = "contracts.grace_percent=25"
 
 
 def lone_strike(step):
@@ -32,7 +31,7 @@ def codes(result):
     return {as_notice(each).code for each in result.summary["notices"]}
 
 
-@pytest.mark.parametrize("grace", [(), (GRACE,)], ids=["deadlines", "grace"])
+@pytest.mark.parametrize("grace", [(NO_GRACE,), ()], ids=["deadlines", "grace"])
 def test_every_gradient_is_recomputed_by_an_honest_peer_that_keeps_up(grace):
     world, result = among_stragglers(lone_strike(1000), *grace)
     for step in range(STEPS):
@@ -46,7 +45,7 @@ def test_every_gradient_is_recomputed_by_an_honest_peer_that_keeps_up(grace):
 
 
 @pytest.mark.parametrize("step", [4, STEPS - 1, *(pytest.param(n, marks=pytest.mark.slow) for n in range(5, 13))])
-@pytest.mark.parametrize("grace", [(), (GRACE,)], ids=["deadlines", "grace"])
+@pytest.mark.parametrize("grace", [(NO_GRACE,), ()], ids=["deadlines", "grace"])
 def test_a_lone_strike_among_stragglers_is_undone(grace, step, tmp_path):
     _, result = run_small(*JOB, STRAGGLERS, lone_strike(step), *grace)
     assert (removed(result, "banned", True), removed(result, "banned", False)) == ({7}, set())
@@ -54,7 +53,7 @@ def test_a_lone_strike_among_stragglers_is_undone(grace, step, tmp_path):
 
 
 def test_without_a_grace_a_slow_checker_commits_in_time_and_keeps_its_seat():
-    world, result = among_stragglers(lone_strike(1000), "contracts.absence=penalise")
+    world, result = among_stragglers(lone_strike(1000), PENALISING)
     assert {fields["peer"] for fields in events(world, "ChecksDeferred")} == {0, 1, 2, 3}
     assert (result.summary["updates_used"], result.removals) == (10 * STEPS, [])
 
@@ -73,7 +72,7 @@ def test_a_checker_that_cannot_get_the_record_of_a_step_asks_again(monkeypatch):
 
 
 def test_the_probability_of_detection_drops_where_no_substitute_takes_over():
-    _, result = among_stragglers(lone_strike(1000), "protocol.rollback_steps=0")
+    _, result = among_stragglers(lone_strike(1000), NO_ROLLBACKS, NO_GRACE)
     assert result.assurance[0]["detection_probability"] < 1
     assert "unfinished_checks" in codes(result)
 
@@ -81,19 +80,19 @@ def test_the_probability_of_detection_drops_where_no_substitute_takes_over():
 def test_the_probability_of_detection_is_that_among_the_peers_that_took_part():
     """Two of ten peers always miss the grace, so two checkers are drawn from seven, of which two collude."""
     stragglers = "faults=[{name: straggler, peers: [0, 1]}]"
-    _, result = run_small(*JOB, GRACE, stragglers, "protocol.checks=2", "protocol.steps=4")
+    _, result = run_small(*JOB, stragglers, "protocol.checks=2", "protocol.steps=4")
     assert result.assurance[0]["detection_probability"] == pytest.approx(1 - comb(2, 2) / comb(7, 2))
 
 
 def test_more_than_b_slow_checkers_do_not_pause_a_job_with_a_grace():
-    _, result = among_stragglers(GRACE, "contracts.pause_s=120", "protocol.steps=6")
+    _, result = among_stragglers("contracts.pause_s=120", "protocol.steps=6")
     assert (result.outcome, result.summary["paused_s"]) == ("completed", 0)
 
 
 def test_the_probability_of_detection_allows_for_byzantine_substitutes():
     """Six of ten peers defer, so the two checkers come from the three others, of which two collude."""
     stragglers = "faults=[{name: straggler, peers: [0, 1, 2, 3, 4, 5]}]"
-    _, result = run_small(*JOB, stragglers, lone_strike(1000), "protocol.checks=2")
+    _, result = run_small(*JOB, stragglers, lone_strike(1000), "protocol.checks=2", NO_GRACE)
     assert result.assurance[0]["detection_probability"] <= 1 - comb(2, 2) / comb(3, 2)
     assert "unfinished_checks" in codes(result)
 

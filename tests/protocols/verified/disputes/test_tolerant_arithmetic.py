@@ -31,11 +31,13 @@ from simdfl.protocols.verified.disputes.stretches import (
 from simdfl.protocols.verified.job import Gradient, StepRecord
 from simdfl.rng import Rng
 from simdfl.simulation import World
+from tests.support.draws import always_check, always_validate, script_draws
 from tests.support.small_runs import (
     DEVICES_DIFFER,
     STRETCHES,
     build_small,
     events,
+    finish,
     liars_of,
     playing,
     reasons,
@@ -69,11 +71,14 @@ class Giant(DataAttack):
 
 
 @pytest.mark.slow
-def test_extreme_private_samples_get_no_honest_validator_slashed() -> None:
+def test_extreme_private_samples_get_no_honest_validator_slashed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Attack: choose samples on which devices differ widely, so that a validator with a rare device
     is outvoted.
     """
     world = build_small(playing(Giant, 2), *JOB, "learning.privacy.data=private", "learning.model.name=mlp")
+    script_draws(
+        monkeypatch, lambda draw: draw.validator in sorted(world.honest)[:3] and draw.suspect not in world.honest
+    )
     give_liars_the_usual_device(world)
     assert_validators_check_and_stay(world)
 
@@ -99,7 +104,9 @@ def leap(peer: Any, record: StepRecord) -> Gradient:
 
 
 @pytest.mark.slow
-def test_an_extreme_intermediate_checkpoint_gets_no_honest_validator_slashed() -> None:
+def test_an_extreme_intermediate_checkpoint_gets_no_honest_validator_slashed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Attack: jump to huge weights in the first segment of local steps, so that devices disagree on
     all later ones.
     """
@@ -108,7 +115,10 @@ def test_an_extreme_intermediate_checkpoint_gets_no_honest_validator_slashed() -
         "learning.optimiser={name: sgd, learning_rate: 1}",
         "learning.model={name: mlp, params: {hidden: [16, 16]}}",
     )
-    world = build_small(playing(Leaper, 2), *JOB, *rounds, "protocol.steps=6", seed=2)
+    world = build_small(playing(Leaper, 2), *JOB, *rounds, "protocol.steps=6")
+    script_draws(
+        monkeypatch, lambda draw: draw.validator in sorted(world.honest)[:3] and draw.suspect not in world.honest
+    )
     give_liars_the_usual_device(world)
     for liar in liars_of(world):
         world.peers[liar].choice.gradient = partial(leap, world.peers[liar])
@@ -123,9 +133,11 @@ class Grumbler(Byzantine):
         return False
 
 
-def test_a_validator_that_challenges_a_valid_gradient_is_slashed() -> None:
+def test_a_validator_that_challenges_a_valid_gradient_is_slashed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise, it would never need to recompute, and could force uploads of evidence for free."""
-    _, result = run_small(playing(Grumbler), *JOB)
+    world = build_small(playing(Grumbler), *JOB)
+    always_validate(monkeypatch, liars_of(world))
+    result = finish(world)
     assert (len(removed(result, "banned", byzantine=True)), reasons(result)) == (1, {"false accusation"})
 
 
@@ -236,10 +248,11 @@ class Negator(Byzantine):
 
 
 @pytest.mark.slow
-def test_negative_zeros_in_evidence_get_no_honest_validator_slashed() -> None:
+def test_negative_zeros_in_evidence_get_no_honest_validator_slashed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Attack: give the validator -0.0 and the voters 0.0, which encode differently in half precision."""
     half = "learning.compression.name=float16"
     world = build_small(*STRETCHES, half, playing(Negator, 2), "protocol.steps=12")
+    always_check(monkeypatch, liars_of(world))
     liar = next(peer for peer in world.peers if peer.index not in world.honest)
     liar.behaviour.shared_notes()["peers"] = world.peers
     result = world.run()
@@ -267,7 +280,9 @@ def test_huge_private_samples_do_not_widen_the_tolerance_to_admit_any_gradient(
 ) -> None:
     """The tolerance is relative to the gradient's norm, which must be bounded by what a message can hold."""
     monkeypatch.setattr(Immune, "noise", noise)
-    world, result = run_small(playing(Immune, 1), *JOB, "learning.privacy.data=private")
+    world = build_small(playing(Immune, 1), *JOB, "learning.privacy.data=private")
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     assert removed(result, "banned", byzantine=True) == set(liars_of(world))
     assert not removed(result, "banned", byzantine=False)
 
@@ -317,11 +332,15 @@ class BehindASpike(DataAttack):
 
 
 @pytest.mark.slow
-def test_one_huge_private_pixel_does_not_make_every_half_precision_message_valid() -> None:
+def test_one_huge_private_pixel_does_not_make_every_half_precision_message_valid(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Messages saturate at 65,504, so a tolerance relative to the true gradient would cover them all."""
     job = (DEVICES_DIFFER, "contracts.assumed_byzantine=2", "protocol.validators=4", "protocol.steps=20")
     private = ("learning.privacy.data=private", "learning.compression.name=float16")
-    world, result = run_small(playing(BehindASpike, 2), *job, *private)
+    world = build_small(playing(BehindASpike, 2), *job, *private)
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     checks = [check for check in events(world, "Attested") if check["validator"] in world.honest]
     assert {check["suspect"] for check in checks} >= liars_of(world)
     assert removed(result, "banned", byzantine=True) == liars_of(world)

@@ -19,6 +19,8 @@ from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.peer import Member
 from tests.support.interference import stay_offline_at
 from tests.support.small_runs import (
+    PENALISING,
+    SAMPLED,
     attack,
     build_small,
     dealers,
@@ -27,8 +29,8 @@ from tests.support.small_runs import (
     playing,
     reasons,
     removed,
-    rested,
     run_small,
+    sidelined,
 )
 
 
@@ -128,7 +130,7 @@ class Bouncer(Byzantine):
 def test_fee_bumps_get_honest_secrets_past_an_attacker_that_fills_all_blocks(forks: str) -> None:
     """Otherwise, the censored peers would be ejected and fined."""
     chain = ("chain.gas_limit=17_000_000", f"chain.reorgs={forks}", "contracts.deal_s=54")
-    world, result = run_small(playing(Bouncer), *chain, "protocol.steps=4", "beacon.epoch_outputs=16")
+    world, result = run_small(PENALISING, playing(Bouncer), *chain, "protocol.steps=4", "beacon.epoch_outputs=16")
     assert result.summary["raised_bids"] > 0
     assert (result.completed, result.removals, events(world, "Fined")) == (True, [], [])
 
@@ -152,7 +154,8 @@ def test_replayed_old_transactions_do_not_use_up_a_peers_mempool_slots(monkeypat
     world.env.process(repeat())
     result = world.run()
     assert len(heard) > 8
-    assert result.removals == events(world, "Rests") == []
+    assert not result.removals
+    assert not sidelined(world)
 
 
 class Litterer(Byzantine):
@@ -170,7 +173,7 @@ def test_fraud_proofs_against_many_invalid_transcripts_do_not_congest_the_chain(
     chain = ("chain.profile=ethereum_l1", "contracts.deal_s=120", "beacon.epoch_outputs=8")
     world, result = run_small(playing(Litterer, 12), *chain, "peers.count=40", "contracts.assumed_byzantine=12")
     assert len(removed(result, "banned", byzantine=True)) == len(result.removals) == 12
-    assert not events(world, "Rests")
+    assert not sidelined(world)
     assert world.chain is not None
     calls = [receipt for block in world.chain.blocks for receipt in block.receipts]
     assert sum(call.function == "dispute" and not call.reason for call in calls) == 12
@@ -190,13 +193,13 @@ def test_malformed_transcripts_are_excluded_without_any_fraud_proof() -> None:
     assert (result.completed, result.removals, dealers(world)) == (True, [], world.honest)
     assert world.chain is not None
     calls = [(r.sender, r.function) for block in world.chain.blocks for r in block.receipts]
-    assert max(calls.count((each, "confirm")) for each, _ in calls) == 2  # one for each chance
+    assert max(calls.count((each, "confirm")) for each, _ in calls) == 1
     assert "dispute" not in dict(map(reversed, calls))
 
 
 def test_the_gas_limit_of_a_reveal_covers_reporting_all_150_gradients_missing() -> None:
     """Running out of gas would count as withholding the secret."""
-    chain = build_small("peers.count=150", "contracts.deal_s=90", "protocol.steps=4").peers[0].chain
+    chain = build_small("peers.count=150", "contracts.deal_s=null", "protocol.steps=4").peers[0].chain
     room = Counting(150)
     for act in ("register", "deal"):
         room.everybody(act)
@@ -221,7 +224,7 @@ def test_each_withheld_secret_is_recovered_by_about_one_transaction() -> None:
     If every peer submitted every reconstructed secret, they would not fit into the blocks before the deadline.
     """
     more = ("peers.count=30", "contracts.assumed_byzantine=9", "contracts.deal_s=80", "protocol.steps=4")
-    world, result = run_small(playing(Miser, 9), *more)
+    world, result = run_small(PENALISING, playing(Miser, 9), *more)
     assert len(events(world, "Recovered")) == len(result.removals) == 9
     assert world.chain is not None
     calls = [receipt for block in world.chain.blocks for receipt in block.receipts]
@@ -237,9 +240,9 @@ def test_the_shortest_recovery_deadline_suffices_if_a_block_holds_only_one_recon
     more = ("peers.count=40", "contracts.assumed_byzantine=12", "contracts.deal_s=120", "protocol.steps=4")
     settings = (playing(Miser, 12), *more, "chain.gas_limit=17_000_000")
     with pytest.raises(UserError, match="recover_s") as refused:
-        build_small(*settings, "contracts.recover_s=2")
+        build_small(PENALISING, *settings, "contracts.recover_s=2")
     least = enough(refused.value)["recover_s"]
-    world = build_small(*settings, f"contracts.recover_s={least}")
+    world = build_small(PENALISING, *settings, f"contracts.recover_s={least}")
     stay_offline_at(world, [min(world.honest)], 300.0, "Locked", output=3)
     assert world.run().completed
     assert world.chain is not None
@@ -254,11 +257,11 @@ def test_recovering_many_withheld_secrets_on_a_slow_chain_makes_no_honest_transa
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000")
     deadlines = ("contracts.deal_s=400", "contracts.recover_s=252")
     more = ("peers.count=40", "contracts.assumed_byzantine=12", "protocol.steps=4")
-    world, result = run_small(playing(Miser, 12), *chain, *deadlines, *more)
+    world, result = run_small(PENALISING, playing(Miser, 12), *chain, *deadlines, *more)
     assert result.completed
     assert reasons(result) == {"withheld its secret"}
     assert len(result.removals) == 12
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 class Plaintiff(Byzantine):
@@ -292,8 +295,8 @@ def test_votes_on_many_simultaneous_disputes_make_no_secret_late() -> None:
     times = ["contracts.commit_s=266", "contracts.reveal_s=207"]
     settings = (playing(Plaintiff, 25), *jobs, *chain, *times, "contracts.recover_s=640")
     with pytest.raises(UserError, match=r"reveal_s: 90 s is too short .* use at least 207"):
-        build_small(*settings, "contracts.reveal_s=90")
-    world, result = run_small(*settings)
+        build_small(PENALISING, *settings, "contracts.reveal_s=90")
+    world, result = run_small(PENALISING, *settings)
     assert result.completed
     assert reasons(result) == {"false accusation"}
     assert len(result.removals) == len(events(world, "Accused")) > 20
@@ -336,7 +339,13 @@ class Spendthrift(Byzantine):
 
 def test_the_transaction_that_recovers_the_last_secret_has_enough_gas_to_open_the_next_step() -> None:
     """That also samples four validators, and suspends the attackers whose gradients are missing."""
-    sizes = ("peers.count=12", "protocol.validators=4", "contracts.assumed_byzantine=2", "protocol.steps=3")
+    sizes = (
+        SAMPLED,
+        "peers.count=12",
+        "protocol.validators=4",
+        "contracts.assumed_byzantine=2",
+        "protocol.steps=3",
+    )
     world, result = run_small(playing(Spendthrift, 2), *sizes)
     assert (result.completed, len(events(world, "Recovered"))) == (True, 1)
 
@@ -387,4 +396,4 @@ def test_peers_cancel_their_pending_transactions_to_recover_a_secret_once_one_ha
     result = world.run()
     assert result.completed
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 2
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest

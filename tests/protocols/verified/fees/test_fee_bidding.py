@@ -13,7 +13,16 @@ from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from tests.support.attackers import call_nonsense, refuse_requests
 from tests.support.interference import delay_calls, delay_some_calls
-from tests.support.small_runs import events, fees_wei, liars_of, playing, rested, usual_world
+from tests.support.small_runs import (
+    NO_GRACE,
+    PENALISING,
+    events,
+    fees_wei,
+    liars_of,
+    playing,
+    sidelined,
+    usual_world,
+)
 
 
 def prepare(powers: Powers) -> None:
@@ -140,7 +149,9 @@ def test_censoring_secrets_costs_over_ten_times_the_victims_fines(fork: int, hel
     Bids must grow per block, also with forks.
     """
     forks = [f"chain.reorgs=[{{at_s: 1000000, depth: {fork}}}]"] if fork else []
-    world = usual_world("protocol.steps=5", "chain.profile=optimism", playing(Outbidder, LIARS), *forks)
+    world = usual_world(
+        PENALISING, "protocol.steps=5", "chain.profile=optimism", playing(Outbidder, LIARS), *forks
+    )
     chain, env, block_s = world.chain, world.env, world.chain.profile.block_time_s
     post, due_s, notes = chain.post, {}, world.peers[min(liars_of(world))].behaviour.coalition.notes
 
@@ -216,7 +227,7 @@ class Latecomer(Byzantine):
 
 
 def test_a_delay_of_eight_blocks_and_seven_full_blocks_make_no_secret_late() -> None:
-    world = usual_world("protocol.steps=5", playing(Latecomer, 4), "chain.profile=optimism", seed=1)
+    world = usual_world(NO_GRACE, "protocol.steps=5", playing(Latecomer, 4), "chain.profile=optimism")
     victims = sorted(world.honest)[:6]
 
     def is_held(message: Any) -> bool:
@@ -227,7 +238,7 @@ def test_a_delay_of_eight_blocks_and_seven_full_blocks_make_no_secret_late() -> 
     assert world.run().completed
     opening = [block for block in world.chain.blocks if any(event.name == "StepOpened" for event in block.events)]
     assert opening[3].timestamp_s - opening[2].timestamp_s > 0.8 * world.job.terms.reveal_s
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
 
 
 class Buyer(Byzantine):
@@ -247,7 +258,7 @@ class Buyer(Byzantine):
 
 def test_a_delay_of_eight_blocks_and_seven_full_blocks_make_no_commitment_late() -> None:
     """The chain is slow here, so a deadline that is fixed in seconds would span too few blocks."""
-    world = usual_world("protocol.steps=4", playing(Buyer), "chain.block_time_s=12", seed=1)
+    world = usual_world(NO_GRACE, "protocol.steps=4", playing(Buyer), "chain.block_time_s=12")
     victims = sorted(world.honest)[:4]
 
     def is_held(message: Any) -> bool:
@@ -258,4 +269,4 @@ def test_a_delay_of_eight_blocks_and_seven_full_blocks_make_no_commitment_late()
     assert world.run().completed
     opening = [block for block in world.chain.blocks if any(event.name == "StepOpened" for event in block.events)]
     assert opening[3].number - opening[2].number > 15
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest

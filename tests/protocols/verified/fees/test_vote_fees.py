@@ -12,7 +12,7 @@ from contracts_model.terms import Finding, most_byzantine
 from simdfl.parameters import MOST_VOTE_GAS
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from tests.support.small_runs import events, fees_wei, liars_of, playing, usual_world
+from tests.support.small_runs import PENALISING, events, fees_wei, liars_of, playing, usual_world
 
 STEP, HELD_BLOCKS = 2, 8
 NONSENSE = (0, 0, b"\x01" * 25_000, b"", [])
@@ -98,7 +98,9 @@ class Diluter(Byzantine):
 def private_world(peers: int, behaviour: type[Byzantine]) -> Any:
     """Return a world with private data, and as many liars as it withstands."""
     liars = playing(behaviour, most_byzantine(peers, 2, shows=True))
-    return usual_world(f"peers.count={peers}", "protocol.steps=4", "learning.privacy.data=private", liars)
+    return usual_world(
+        PENALISING, f"peers.count={peers}", "protocol.steps=4", "learning.privacy.data=private", liars
+    )
 
 
 def dilute(peers: int) -> Any:

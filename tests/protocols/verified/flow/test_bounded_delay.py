@@ -14,7 +14,7 @@ from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from tests.support.attackers import Mute, Silent, ask, refuse_requests
 from tests.support.interference import delay_calls, delay_some_calls, hold_up, stay_offline_at
-from tests.support.small_runs import events, playing, rested, usual_world
+from tests.support.small_runs import NO_GRACE, PENALISING, events, playing, sidelined, usual_world
 
 
 @pytest.mark.parametrize("liar", [Mute, Silent])
@@ -24,12 +24,12 @@ def test_transactions_delayed_by_eight_blocks_get_no_honest_peer_penalised(
     liar: type[Byzantine], victims: int, block_s: int
 ) -> None:
     more = ("peers.count=9", "protocol.steps=10", "beacon.epoch_outputs=8", f"chain.block_time_s={block_s}")
-    world = usual_world(playing(liar, 2), *more)
+    world = usual_world(NO_GRACE, playing(liar, 2), *more)
     delay_calls(world, sorted(world.honest)[:victims], SPARE_BLOCKS * block_s)
     result = world.run()
     assert result.completed
     assert all(removal["byzantine"] for removal in result.removals)
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
 
 
 def wait_for_nobody(record: Any) -> Any:
@@ -84,11 +84,11 @@ def test_waiting_for_a_byzantine_gradient_leaves_time_to_reveal() -> None:
     others' transactions.
     """
     lines = ("network.uplink_mbps=100", "network.downlink_mbps=100", "learning.nominal_parameters=4000000")
-    world = usual_world(playing(Starver, 5), "peers.count=20", "protocol.steps=2", *lines)
+    world = usual_world(NO_GRACE, playing(Starver, 5), "peers.count=20", "protocol.steps=2", *lines)
     delay_calls(world, sorted(world.honest)[6:], 2 * SPARE_BLOCKS)
     world.run()
     assert all(any(fields["counted"]) for fields in events(world, "Counted"))
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
 
 
 class Teaser(Starver):
@@ -112,30 +112,34 @@ class Teaser(Starver):
 @pytest.mark.slow
 def test_fetching_a_gradient_leaves_time_for_a_delayed_transaction() -> None:
     """Attackers force peers to fetch and also delay their transactions, so the deadline must allow for both."""
-    world = usual_world(playing(Teaser, 5), "peers.count=20", "protocol.steps=20", "chain.block_time_s=4")
+    world = usual_world(
+        NO_GRACE, playing(Teaser, 5), "peers.count=20", "protocol.steps=20", "chain.block_time_s=4"
+    )
     delay_calls(world, sorted(world.honest)[6:], 4 * SPARE_BLOCKS)
     world.run()
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("block_s", [2, 12])
 def test_a_commitment_is_on_time_after_a_fetch_a_delay_and_twelve_censored_blocks(block_s: int) -> None:
     """Fetching a withheld gradient must not reduce the number of blocks that a censor has to fill."""
-    world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=5", f"chain.block_time_s={block_s}")
+    world = usual_world(
+        NO_GRACE, playing(Teaser, 6), "peers.count=21", "protocol.steps=5", f"chain.block_time_s={block_s}"
+    )
 
     def is_commitment(message: Any) -> bool:
         return message.sender in sorted(world.honest)[7:] and message.content.call.function == "commit"
 
     delay_some_calls(world.chain, block_s * (SPARE_BLOCKS + 12), is_commitment)
     assert world.run().completed
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 @cache
 def requests_for_gradients(*changes: str) -> tuple[Any, list[dict[tuple[int, int, int], list[tuple]]]]:
     """Let six teasers play. Return when peers ask whom, by asker, step and maker: in that step, and later."""
-    world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=3", *changes)
+    world = usual_world(NO_GRACE, playing(Teaser, 6), "peers.count=21", "protocol.steps=3", *changes)
     send, asked = world.network.send, [defaultdict(list), defaultdict(list)]
 
     def note(message: Any, target: int, source: int | None = None) -> Any:
@@ -190,11 +194,11 @@ def test_parallel_requests_for_large_gradients_fit_the_downlink() -> None:
 def test_a_newcomer_with_delayed_transactions_joins_the_active_set() -> None:
     """The other peers must wait for its commitments for the whole synchrony bound."""
     joining = ("contracts.probation_steps=1", "membership=[{join_step: 7}]", "beacon.epoch_outputs=16")
-    world = usual_world("peers.count=8", "protocol.steps=50", "chain.profile=ethereum_l1", *joining)
+    world = usual_world(NO_GRACE, "peers.count=8", "protocol.steps=50", "chain.profile=ethereum_l1", *joining)
     delay_calls(world, world.chain.job.terms.latecomers, 12 * SPARE_BLOCKS)
     world.run()
     assert events(world, "Joined")
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 class SuddenNewcomer(Byzantine):
@@ -291,7 +295,7 @@ def test_state_sync_after_a_suspension_has_time_for_silent_peers(seed: int) -> N
     chain's block time.
     """
     more = ("peers.count=20", "protocol.steps=14", "chain.block_time_s=12")
-    world = usual_world(playing(Cold, 5), *more, seed=seed)
+    world = usual_world(PENALISING, playing(Cold, 5), *more, seed=seed)
     victim = min(world.honest)
     hold_blocks_before_rest_ends(world, victim)
     stay_offline_at(world, [victim], world.chain.job.terms.commit_s + 60, "StepOpened", step=1)

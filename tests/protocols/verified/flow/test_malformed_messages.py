@@ -24,7 +24,7 @@ from simdfl.protocols.verified.job import Gradient
 from simdfl.simulation import RunResult, World
 from tests.protocols.verified.steps.test_local_steps import ROUNDS, TOLERANT, by_stretches
 from tests.support.odd_messages import NUMBERS, changed, made_up
-from tests.support.small_runs import build_small, events, playing, weights_agree
+from tests.support.small_runs import build_small, playing, sidelined, weights_agree
 
 
 class Scrambler(Byzantine):
@@ -69,7 +69,7 @@ def end_of(liar: type[Byzantine], settings: tuple[str, ...]) -> tuple[World, Run
 
     world.network.transport.on_delivery = overhear
     result = world.run()
-    assert (result.completed, result.removals, events(world, "Rests")) == (True, [], [])
+    assert (result.completed, result.removals, sidelined(world)) == (True, [], set())
     assert weights_agree(world, result)
     return world, result
 

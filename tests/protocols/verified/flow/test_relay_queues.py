@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from simdfl.network import Message, Traffic
-from tests.support.small_runs import attack, events, liars_of, usual_world
+from tests.support.small_runs import PENALISING, attack, events, liars_of, usual_world
 
 NARROW = ("network.uplink_mbps=2", "network.downlink_mbps=64", "protocol.steps=4", "output.audit=false")
 
@@ -15,7 +15,7 @@ def flooded_world() -> tuple[Any, int]:
 
     All wait for the liar's gradient then. The broadcasts stand for whatever a check lets through by mistake.
     """
-    world = usual_world(*NARROW, attack("delayer", count=1, delay_s=10))
+    world = usual_world(PENALISING, *NARROW, attack("delayer", count=1, delay_s=10))
     [liar], network = liars_of(world), world.network
     victim = network.neighbours(liar)[0]
     network.check_broadcasts(victim, "NOISE", lambda message: True)

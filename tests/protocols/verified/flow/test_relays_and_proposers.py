@@ -4,9 +4,21 @@ from __future__ import annotations
 
 import pytest
 
+from adversaries import FrontRunningProposer
 from simdfl.errors import UserError
 from simdfl.simulation.assembly.byzantine_relays import let_leaders_meddle
-from tests.support.small_runs import attack, build_small, liars_of, reasons, removed, run_small, weights_agree
+from tests.support.small_runs import (
+    PENALISING,
+    attack,
+    build_small,
+    finish,
+    liars_of,
+    reasons,
+    removed,
+    run_small,
+    sidelined,
+    weights_agree,
+)
 
 DEADLINES = [f"contracts.{name}_s=300" for name in ("register", "deal", "commit", "reveal", "recover", "vote")]
 
@@ -14,9 +26,10 @@ DEADLINES = [f"contracts.{name}_s=300" for name in ("register", "deal", "commit"
 @pytest.mark.parametrize("name", ["selective_relay", "split_relay"])
 def test_gossip_routes_around_relays_that_drop_messages(name: str) -> None:
     _, calm = run_small("protocol.steps=6")
-    _, result = run_small("protocol.steps=6", f"adversaries=[{{name: {name}, count: 4}}]")
+    world, result = run_small("protocol.steps=6", f"adversaries=[{{name: {name}, count: 4}}]")
     assert result.completed
     assert result.removals == []
+    assert not sidelined(world)
     assert result.summary["distinct_models"] == 1
     assert result.summary["transmissions"] < calm.summary["transmissions"]
 
@@ -29,8 +42,8 @@ def test_an_eclipse_attack_on_gossip_neither_aborts_the_job_nor_bans_an_honest_p
 
 @pytest.mark.slow
 def test_censoring_proposers_slow_steps_down_but_get_nobody_removed() -> None:
-    _, calm = run_small("protocol.steps=20")
-    _, result = run_small("protocol.steps=20", "adversaries=[{name: censoring_proposer, count: 4}]")
+    _, calm = run_small(PENALISING, "protocol.steps=20")
+    _, result = run_small(PENALISING, "protocol.steps=20", "adversaries=[{name: censoring_proposer, count: 4}]")
     assert result.removals == []
     assert result.summary["step_s"] > 1.2 * calm.summary["step_s"]
 
@@ -42,7 +55,7 @@ def test_censoring_sequencer_leaders_delay_transactions_like_empty_slots_and_get
     waits = []
     for acts in ("censor", "empty"):
         lane = LANE.replace("ACTS", acts).replace("MORE", "seed: 2")
-        _, result = run_small("protocol.steps=6", lane, "beacon.epoch_outputs=80", *DEADLINES)
+        _, result = run_small(PENALISING, "protocol.steps=6", lane, "beacon.epoch_outputs=80", *DEADLINES)
         assert result.removals == []
         waits.append(result.summary["call_wait_max_s"])
         assert result.summary["longest_bad_run"] >= 4
@@ -60,14 +73,12 @@ def test_a_front_running_proposer_steals_the_challengers_reward_but_prevents_no_
     groups = (
         "adversaries=[{name: invalid_dealing, count: 1, start_step: 0}, {name: front_running_proposer, count: 3}]"
     )
-    reporters = set()
-    for seed in (3, 4):
-        world, result = run_small("protocol.steps=3", groups, seed=seed)
-        bans = [row for row in result.removals if row["reason"] == "invalid dealing"]
-        assert len(bans) == 1
-        assert bans[0]["byzantine"]
-        reporters.add(bans[0]["reporter"] in world.honest)
-    assert False in reporters
+    world = build_small("protocol.steps=3", groups)
+    front_runner = next(peer.index for peer in world.peers if isinstance(peer.behaviour, FrontRunningProposer))
+    world.chain.proposers.draw = lambda seed, header: front_runner
+    [ban] = [row for row in finish(world).removals if row["reason"] == "invalid dealing"]
+    assert ban["byzantine"]
+    assert ban["reporter"] == front_runner
 
 
 def test_block_spam_slows_steps_and_costs_the_spammers_ten_times_the_honest_fees() -> None:
@@ -98,7 +109,7 @@ def test_malformed_values_from_attackers_neither_stop_the_job_nor_get_an_honest_
 
 
 def test_free_riders_that_replay_a_gradient_are_banned_and_nobody_else() -> None:
-    world, result = run_small("protocol.steps=24", attack("free_rider"))
+    world, result = run_small(attack("free_rider"))
     assert reasons(result) == {"wrong gradient"}
     assert removed(result, "banned", True) == set(range(10)) - world.honest
     assert removed(result, "banned", False) == set()
@@ -106,7 +117,7 @@ def test_free_riders_that_replay_a_gradient_are_banned_and_nobody_else() -> None
 
 def test_silent_voters_block_no_verdict() -> None:
     groups = "adversaries=[{name: sign_flip, count: 2, start_step: 2}, {name: withhold_vote, count: 2}]"
-    _, result = run_small("protocol.steps=30", groups)
+    _, result = run_small(groups)
     assert len(removed(result, "banned", True)) == 2
     assert removed(result, "banned", False) == set()
 

@@ -25,18 +25,23 @@ from simdfl.scenario import load
 from simdfl.simulation import World, build
 from simdfl.support.canonical_bytes import canonical_float32
 from tests.support.attackers import ask
+from tests.support.draws import always_check
 from tests.support.small_runs import (
     COMMIT_S,
     LARGE,
+    PENALISING,
+    SAMPLED,
     STRETCHES,
     build_small,
     calm_run,
     events,
+    finish,
+    liars_of,
     playing,
     removed,
-    rested,
     run_small,
     seated_at,
+    sidelined,
     weights_agree,
 )
 
@@ -75,7 +80,7 @@ def test_request_floods_cannot_saturate_honest_links(liar: type[Byzantine]) -> N
     world, result = run_small(playing(liar), "protocol.steps=6", "learning.nominal_parameters=2000000")
     assert len(result.steps) == 6
     assert all(fields["counted"] for fields in events(world, "Counted"))
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 class Glutton(Byzantine):
@@ -100,8 +105,7 @@ def test_requests_for_gradients_and_weights_share_one_bandwidth_limit() -> None:
     lines = ("learning.nominal_parameters=3000000", "contracts.assumed_byzantine=2")
     world, _ = run_small(playing(Glutton, 2), *lines, "contracts.reveal_s=181", "protocol.steps=8")
     assert all(fields["counted"] for fields in events(world, "Counted"))
-    rested = {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
-    assert not rested & set(world.honest)
+    assert not sidelined(world) & world.honest
 
 
 class Shifter(Byzantine):
@@ -165,7 +169,7 @@ def test_replayed_requests_cannot_saturate_their_signers_links() -> None:
     repeat_requests(world, ("WANT",))
     result = world.run()
     assert len(result.steps) == 8
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 class Distractor(Byzantine):
@@ -187,12 +191,11 @@ class Distractor(Byzantine):
 def test_state_sync_requests_do_not_starve_gradient_requests() -> None:
     """Compressed gradients and evidence must not queue behind large weights that attackers keep requesting."""
     lines = ("network.uplink_mbps=300", "network.downlink_mbps=300")
-    world = build_small(playing(Distractor, 2), *LARGE, *lines, "protocol.steps=5", seed=2)
+    world = build_small(SAMPLED, playing(Distractor, 2), *LARGE, *lines, "protocol.steps=5")
     for liar in set(range(10)) - set(world.honest):
         world.network.narrow_line(liar, 100.0)  # so many times as broad
     world.run()
-    rested = {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
-    assert not rested & set(world.honest)
+    assert not sidelined(world) & world.honest
 
 
 @pytest.mark.slow
@@ -215,7 +218,7 @@ def test_unsolicited_weights_are_rejected(times_as_long: int) -> None:
 
     world.env.process(send_weights())
     world.run()
-    assert not events(world, "Rests")
+    assert not sidelined(world)
     received = world.network.received_by_class()["gradient"][list(world.honest)]
     assert received.max() < 1.1 * 6 * 10 * 4_000_000
 
@@ -240,9 +243,11 @@ class Suspect(Byzantine):
                     powers.send(others, "STATE", old, None, size_bytes=4_000_000_000)
 
 
-def test_a_request_on_another_topic_does_not_admit_weights() -> None:
+def test_a_request_on_another_topic_does_not_admit_weights(monkeypatch: pytest.MonkeyPatch) -> None:
     """Bandwidth DoS: challenged attackers answer requests for evidence with gigabytes labelled as weights."""
-    world, _ = run_small(playing(Suspect, 2), *LARGE, "protocol.steps=8", seed=2)
+    world = build_small(SAMPLED, playing(Suspect, 2), *LARGE, "protocol.steps=8")
+    always_check(monkeypatch, liars_of(world))
+    finish(world)
     resting = [set(read_mask(fields["peers"])) for fields in events(world, "Rests")]
     assert resting  # validators of the liars do
     assert not [pair for pair in resting if len(pair & set(world.honest)) > 1]
@@ -271,7 +276,7 @@ def interrupt_step(world: World, peer: int, step: int, for_s: float) -> None:
 @pytest.mark.slow
 def test_state_sync_does_not_try_all_byzantine_peers_first() -> None:
     """The five peers after it by index ignore requests. It must still get the weights before it is ejected."""
-    world = build_small("peers.count=16", "contracts.assumed_byzantine=5", "protocol.steps=22")
+    world = build_small(PENALISING, "peers.count=16", "contracts.assumed_byzantine=5", "protocol.steps=22")
     for liar in range(4, 9):
         world.peers[liar].inbox.listen("STATE?", lambda step, asker, request: None)
     interrupt_step(world, 3, step=4, for_s=200.0)
@@ -283,7 +288,7 @@ def test_a_slow_state_sync_does_not_restart_for_newer_weights() -> None:
     """Silent peers make the weights old on arrival. Restarting each time would get the returning peer ejected."""
     large = (*LARGE, "network.uplink_mbps=150", "network.downlink_mbps=150", "contracts.deal_s=null")
     jobs = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=15")
-    world = build_small(*jobs, *large, seed=5)
+    world = build_small(PENALISING, *jobs, *large, seed=5)
     for liar in range(4, 8):
         world.peers[liar].inbox.listen("STATE?", lambda step, asker, request: None)
     interrupt_step(world, 3, step=4, for_s=700.0)
@@ -294,7 +299,7 @@ def test_a_slow_state_sync_does_not_restart_for_newer_weights() -> None:
 def test_state_sync_on_a_fast_link_has_short_timeouts() -> None:
     """The wait for each silent peer must follow the actual bandwidth, or the returning peer is ejected."""
     jobs = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=15")
-    world = build_small(*LARGE, *jobs, "contracts.deal_s=null", seed=6)
+    world = build_small(PENALISING, *LARGE, *jobs, "contracts.deal_s=null", seed=6)
     for liar in range(4, 8):
         world.peers[liar].inbox.listen("STATE?", lambda step, asker, request: None)
     interrupt_step(world, 3, step=4, for_s=500.0)
@@ -318,7 +323,7 @@ def test_a_returning_peer_fetches_small_gradients_instead_of_large_weights() -> 
     adam = "learning.optimiser={name: adam, learning_rate: 0.01}"
     jobs = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=17", "contracts.deal_s=null")
     liars = f"adversaries=[{{name: '{__name__}:Miser', peers: [4, 5, 6, 7]}}]"
-    world = build_small(*LARGE, *jobs, adam, liars, seed=4)
+    world = build_small(PENALISING, *LARGE, *jobs, adam, liars, seed=4)
     interrupt_step(world, 3, step=4, for_s=550.0)
     assert not world.run().removals
 
@@ -387,7 +392,7 @@ def test_oversized_junk_cannot_saturate_honest_links(liar: str) -> None:
     """
     large = ("learning.nominal_parameters=1000000", "protocol.steps=16")
     (_, calm), (world, result) = calm_run(*large), run_small(liar, *large)
-    assert not events(world, "Rests")
+    assert not sidelined(world)
     assert result.summary["step_s"] < 1.2 * calm.summary["step_s"]
 
 
@@ -419,9 +424,9 @@ def test_a_former_validator_cannot_claim_five_sixths_of_an_uplink() -> None:
     """
     lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
     job = ("contracts.assumed_byzantine=null", "protocol.steps=16", playing(Drainer, 2))
-    world = build(load("tolerant_devices", ["protocol.verification=sampled", *lines, *job]).scenario)
+    world = build(load("tolerant_devices", [SAMPLED, *lines, *job]).scenario)
     world.run()
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
 
 
 class Mirror(Byzantine):
@@ -522,7 +527,7 @@ def test_peers_on_probation_cannot_saturate_links_with_hoarded_gradients() -> No
     lines = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
     world = build_small(playing(Hoarder, 6), *job, *lines, "contracts.probation_steps=1")
     result = world.run()
-    assert (rested(world), result.removals) == (set(), [])
+    assert (sidelined(world), result.removals) == (set(), [])
 
 
 class Courier(Byzantine):
@@ -551,7 +556,7 @@ def test_an_attacker_cannot_understate_the_size_of_a_gradient_to_the_simulated_n
     large = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
     job = ("contracts.assumed_byzantine=2", "contracts.deal_s=null", "protocol.steps=3")
     world, _ = run_small(playing(Courier, 2), *large, *job)
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 def test_an_attacker_cannot_understate_the_size_of_transcripts_to_the_simulated_network(
@@ -568,7 +573,7 @@ def test_an_attacker_cannot_understate_the_size_of_transcripts_to_the_simulated_
     ("topic", "job"),
     [
         ("SHOWN BATCH", ("learning.privacy.data=private", "contracts.assumed_byzantine=1")),
-        ("SHOWN LEFT OUT", LARGE),
+        ("SHOWN LEFT OUT", (*LARGE, "protocol.replay_steps=0")),
         ("SHOWN STRETCH", (*STRETCHES, "contracts.assumed_byzantine=1")),
     ],
 )

@@ -20,6 +20,8 @@ from simdfl.simulation import build
 from tests.support.attackers import ask, refuse_requests
 from tests.support.interference import delay_messages, hold_up, stay_offline_at
 from tests.support.small_runs import (
+    PENALISING,
+    SAMPLED,
     enough,
     events,
     liars_of,
@@ -108,7 +110,7 @@ def test_a_peer_on_a_slow_link_catches_up_after_a_suspension(share: float, uplin
     """Nobody waits for it meanwhile, so a backlog of gradients must not make it late again."""
     large = "learning.privacy.data=private", "learning.nominal_parameters=10000000", "protocol.steps=60"
     speeds = f"network.uplink_mbps={uplink_mbps}", "network.downlink_mbps=100"
-    world = usual_world(*large, *speeds, slow_link(share), playing(Quarreller, 3))
+    world = usual_world(PENALISING, *large, *speeds, slow_link(share), playing(Quarreller, 3))
     world.run()
     assert (rests_of_the_first(world), honest_losses(world)) == (["a gradient was not shown"], [])
 
@@ -123,7 +125,7 @@ def test_a_slow_peer_suspended_for_a_missed_deadline_is_on_time_afterwards(
 ) -> None:
     """Whatever its bandwidth relative to the others, their gradients must not pile up on its link."""
     job = f"peers.count={peers}", "contracts.assumed_byzantine=1", "protocol.steps=13"
-    world = usual_world(*job, "learning.nominal_parameters=10000000", *lines(100), slow_link(share))
+    world = usual_world(PENALISING, *job, "learning.nominal_parameters=10000000", *lines(100), slow_link(share))
     world.network.narrow_line(1, others_share)
     stay_offline_at(world, [0], world.job.terms.commit_s + 60, "StepOpened", step=1)
     world.run()
@@ -163,7 +165,7 @@ class Timer(Quarreller):
 def test_a_suspended_peer_does_not_wait_for_gradients_that_it_will_not_get() -> None:
     """Attackers time the last step of its suspension so that waiting would make it miss its next deadline."""
     job = "learning.privacy.data=private", "protocol.steps=40", "contracts.reveal_s=200", *lines(100)
-    world = usual_world(*job, slow_link(0.4), seated_at(Timer, [1, 2, 3]), seed=4)
+    world = usual_world(PENALISING, *job, slow_link(0.4), seated_at(Timer, [1, 2, 3]), seed=4)
     world.peers[1].behaviour.coalition.notes["victim"] = world.peers[0]
     world.run()
     assert (rests_of_the_first(world), honest_losses(world)) == (["a gradient was not shown"], [])
@@ -199,7 +201,7 @@ def test_a_peer_that_has_rejected_early_gradients_requests_them_as_soon_as_their
     """Its usual pause, a tenth of `reveal_s`, is longer than `commit_s` here, and would get it ejected."""
     job = "peers.count=20", "learning.privacy.data=private", "protocol.steps=36", "contracts.reveal_s=1200"
     liars = seated_at(Lullaby, [1, 2, 3, 4])
-    world = usual_world(*job, "learning.nominal_parameters=100000", *lines(100), liars, seed=5)
+    world = usual_world(PENALISING, *job, "learning.nominal_parameters=100000", *lines(100), liars, seed=5)
     back = world.chain.job.registry.rested
     delay_messages(
         world, 8, lambda sent, _: (sent.topic, sent.sender) == ("WANT", 0) and 0 in back[sent.step + 2]
@@ -226,9 +228,9 @@ def test_a_suspended_peer_does_not_request_gradients_that_are_in_transit(is_leas
     job += ["protocol.steps=21", "network.uplink_mbps=1000", "network.downlink_mbps=100", slow_link(0.1)]
     if is_least:
         with pytest.raises(UserError, match="commit_s") as refused:
-            usual_world(*job, "contracts.commit_s=100")
+            usual_world(PENALISING, *job, "contracts.commit_s=100")
         job.append(f"contracts.commit_s={enough(refused.value)['commit_s']}")
-    world = usual_world(*job, seated_at(Keeper, [1]))
+    world = usual_world(PENALISING, *job, seated_at(Keeper, [1]))
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     world.run()
     assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
@@ -256,8 +258,8 @@ def rest_on_a_narrow_line(seed: int) -> Any:
     """Return a finished world in which peer 0 has rested, and then needed weights for a sixth of commit_s."""
     packed = "learning.compression={name: top_k, params: {chunk: 256, keep: 56}}"
     job = "peers.count=10", "learning.nominal_parameters=200000000", "protocol.steps=11", packed
-    links = *lines(100), "network.host=ideal"  # deadlines enter the draws that the seeds are chosen for
-    world = usual_world(*job, *links, slow_link(0.12), seated_at(Miser, [1]), seed=seed)
+    links = *lines(100), "network.host=ideal"
+    world = usual_world(PENALISING, *job, *links, slow_link(0.12), seated_at(Miser, [1]), seed=seed)
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     world.run()
     return world
@@ -283,7 +285,7 @@ PACKED = "learning.nominal_parameters=100000000", "learning.compression={name: t
 
 def resting_behind_liars(liar: type[Byzantine] = Keeper) -> Any:
     """Return a world in which peer 0 rests from step 2 to step 9, and must ask for the gradients of liars."""
-    world = usual_world(*PACKED, "protocol.steps=12", *lines(100), seated_at(liar, [1, 2, 3]))
+    world = usual_world(PENALISING, *PACKED, "protocol.steps=12", *lines(100), seated_at(liar, [1, 2, 3]))
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     return world
 
@@ -425,14 +427,14 @@ NARROW_DOWNLINKS = (
 @pytest.mark.slow
 def test_challenged_honest_peers_are_not_ejected_when_downlinks_are_the_bottleneck() -> None:
     """Validators falsely report evidence as unavailable, so voting periods must cover the voters' downloads."""
-    world = usual_world(*NARROW_DOWNLINKS, "protocol.steps=80", playing(Denier, 3))
+    world = usual_world(SAMPLED, *NARROW_DOWNLINKS, "protocol.steps=80", playing(Denier, 3))
     result = world.run()
     assert (result.outcome, len(honest_losses(world))) == ("completed", 0)
 
 
 def test_voters_wait_long_enough_to_download_evidence_from_all_other_peers() -> None:
     """With frequent canaries nearly all peers are challenged, and a voter uses only half of its link."""
-    world = usual_world(*NARROW_DOWNLINKS)
+    world = usual_world(SAMPLED, *NARROW_DOWNLINKS)
     one_s = 8 * world.training.shown_bytes(False) / 20e6
     assert JUDGES_PATIENCE * world.job.terms.vote_s > 2 * (world.job.terms.n_peers - 1) * one_s
 

@@ -11,16 +11,16 @@ from simdfl.notices import as_notice
 from simdfl.protocols.verified.peer import Member
 from simdfl.results.storage.publication import write_publication
 from tests.support.audited_run import audit
-from tests.support.small_runs import PARTITIONED, events, run_small
+from tests.support.draws import search
+from tests.support.small_runs import NO_GRACE, NO_ROLLBACKS, PARTITIONED, PENALISING, events, run_small
 
 JOB = (
-    *("peers={count: 8, device: gpu_rtx4090}", "protocol={steps: 6, validators: 0, checks: 2}", PARTITIONED),
-    *("contracts={assumed_byzantine: 2, absence: pause, deal_s: null}", "learning.evaluate_every=100"),
+    *("peers={count: 8, device: gpu_rtx4090}", "protocol={steps: 6, checks: 2}", PARTITIONED),
+    *("contracts={assumed_byzantine: 2, deal_s: null}", "learning.evaluate_every=100"),
     *("learning.nominal_parameters=25_000_000", "learning.nominal_flops=1.25e12", "beacon.epoch_outputs=16"),
     *("network.uplink_mbps=100", "network.downlink_mbps=100", "network.latency_ms=20"),
 )
 """A gradient takes 10 s, and 8 s on a link. So a calm step takes 30 s, and a whole exchange 56 s."""
-GRACE = "contracts.grace_percent=25"
 WHOLE = "protocol.exchange=whole"
 CALM_S, WHOLE_S = 31, 56
 ALLOWANCE_S = 3 * 14
@@ -52,7 +52,7 @@ def is_unharmed(result):
 
 
 def test_a_calm_job_learns_at_the_same_pace_with_all_its_gradients():
-    graceful, usual = job(GRACE), job()
+    graceful, usual = job(), job(NO_GRACE)
     assert last_steps_s(graceful) == pytest.approx(last_steps_s(usual), abs=1) == pytest.approx(CALM_S, abs=3)
     assert (graceful.summary["updates_used"], notice(graceful, "late_updates")) == (6 * 8, None)
     assert graceful.summary["worst_step_s"] < 0.7 * usual.summary["worst_step_s"]
@@ -60,12 +60,12 @@ def test_a_calm_job_learns_at_the_same_pace_with_all_its_gradients():
 
 @pytest.mark.parametrize("checks", [2, 5])
 def test_a_checker_that_lags_by_a_tenth_keeps_its_step_although_the_others_get_ahead(checks):
-    result = job(GRACE, f"protocol.checks={checks}", "peers.table={peer: [0], speed: [0.9]}")
+    result = job(f"protocol.checks={checks}", "peers.table={peer: [0], speed: [0.9]}")
     assert result.summary["updates_used"] == 6 * 8
 
 
 def test_a_checker_misses_the_grace_rather_than_commit_without_its_checks():
-    result = job(GRACE, "protocol.checks=7", "peers.table={peer: [0], speed: [0.6]}")
+    result = job("protocol.checks=7", "peers.table={peer: [0], speed: [0.6]}")
     assert notice(result, "late_updates")
     assert notice(result, "unfinished_checks") is None
 
@@ -79,13 +79,13 @@ def test_a_peer_would_rather_wait_for_its_checks_beyond_the_grace_than_cut_them_
             beyond_s.append(peer.latest_s() - peer.chain.when_s(peer.phase.deadline_s))
 
     monkeypatch.setattr(Member, "_on_phase", watch)
-    run_small(*JOB, GRACE, STRAGGLER, "protocol.steps=2")
+    run_small(*JOB, STRAGGLER, "protocol.steps=2")
     assert min(beyond_s) > CALM_S
 
 
 @pytest.mark.parametrize("strategy", ["late", "silent"])
 def test_lateness_and_silence_cost_a_grace_in_place_of_a_deadline(strategy):
-    graceful, usual = job(GRACE, stallers(strategy)), job(stallers(strategy))
+    graceful, usual = job(stallers(strategy)), job(NO_GRACE, stallers(strategy))
     assert CALM_S + 4 < last_steps_s(graceful) < 1.8 * CALM_S + ALLOWANCE_S * (strategy == "late")
     assert usual.summary["step_s"] > usual.terms.commit_s / 3
     assert is_unharmed(graceful)
@@ -93,7 +93,7 @@ def test_lateness_and_silence_cost_a_grace_in_place_of_a_deadline(strategy):
 
 
 def test_a_late_peer_is_included_and_never_suspended():
-    for result in (job(GRACE, stallers("late")), job(stallers("late"))):
+    for result in (job(stallers("late")), job(NO_GRACE, stallers("late"))):
         assert (result.summary["updates_used"], result.summary["fallback_steps"]) == (6 * 8, 0)
         assert not any(row["rests"] for row in result.peers)
     terms = result.terms
@@ -102,7 +102,7 @@ def test_a_late_peer_is_included_and_never_suspended():
 
 @pytest.mark.parametrize("exchange", [PARTITIONED, WHOLE])
 def test_sabotage_costs_one_whole_exchange_with_its_grace_and_starving_costs_more(exchange):
-    sabotaged, starved = (job(GRACE, exchange, stallers(strategy)) for strategy in ("sabotage", "starve"))
+    sabotaged, starved = (job(exchange, stallers(strategy)) for strategy in ("sabotage", "starve"))
     assert (
         WHOLE_S
         < last_steps_s(sabotaged)
@@ -117,14 +117,14 @@ def test_sabotage_costs_one_whole_exchange_with_its_grace_and_starving_costs_mor
 def test_rushing_leaves_out_slow_honest_peers_and_can_skip_an_update():
     slow = "peers.table={peer: [0, 1], speed: [0.4, 0.4]}"
     rushers = "adversaries=[{name: staller, peers: [6, 7], params: {strategy: rush}}]"
-    graceful, usual = job(GRACE, slow, rushers), job(slow, rushers)
+    graceful, usual = job(slow, rushers), job(NO_GRACE, slow, rushers)
     assert (graceful.summary["skipped_steps"] > 0, usual.summary["skipped_steps"]) == (True, 0)
     assert is_unharmed(graceful)
 
 
 def test_a_straggler_is_left_out_and_counted():
-    result = job(GRACE, STRAGGLER)
-    assert last_steps_s(result) < 1.2 * CALM_S < last_steps_s(job(STRAGGLER)) / 2
+    result = job(STRAGGLER, NO_ROLLBACKS)  # its substitutes would take time, too
+    assert last_steps_s(result) < 1.2 * CALM_S < last_steps_s(job(NO_GRACE, STRAGGLER)) / 2
     late = 6 * 8 - result.summary["updates_used"]
     assert late > 0
     assert f"left out {late} " in notice(result, "late_updates")
@@ -133,48 +133,48 @@ def test_a_straggler_is_left_out_and_counted():
 
 @pytest.mark.parametrize("exchange", [PARTITIONED, WHOLE])
 def test_after_a_drop_in_bandwidth_a_step_takes_as_long_as_on_links_that_were_always_slow(exchange):
-    dropped = job(GRACE, exchange, DROP)
-    slow = job(GRACE, exchange, "network.uplink_mbps=20", "network.downlink_mbps=20")
+    dropped = job(exchange, DROP)
+    slow = job(exchange, "network.uplink_mbps=20", "network.downlink_mbps=20")
     assert last_steps_s(dropped) == pytest.approx(last_steps_s(slow), rel=0.05)
     assert (is_unharmed(dropped), dropped.summary["skipped_steps"]) == (True, 0)
 
 
 def test_the_bound_allows_for_a_drop_in_bandwidth():
-    result = job(GRACE, DROP, stallers("starve"))
-    assert job(GRACE).summary["worst_step_s"] < last_steps_s(result) < result.summary["worst_step_s"]
+    result = job(DROP, stallers("starve"))
+    assert job().summary["worst_step_s"] < last_steps_s(result) < result.summary["worst_step_s"]
 
 
 def test_slow_paths_through_an_overlay_are_waited_for():
-    result = job(GRACE, "peers.count=12", "network.routing=overlay", "topology={name: ring, params: {}}")
+    result = job("peers.count=12", "network.routing=overlay", "topology={name: ring, params: {}}")
     assert (result.summary["fallback_steps"], result.summary["updates_used"]) == (0, 6 * 12)
 
 
 def test_fallbacks_that_recur_without_a_grace_name_it():
-    assert "contracts.grace_percent: 25" in notice(job(DROP), "fallbacks")
+    assert "contracts.grace_percent: 25" in notice(job(NO_GRACE, DROP), "fallbacks")
 
 
 def test_a_validator_that_waits_for_evidence_goes_on_with_the_job():
     private = ("peers.count=10", "protocol.validators=2", "learning.privacy.data=private", "protocol.checks=0")
-    world, result = run_small(*JOB, GRACE, *private, WHOLE, "adversaries=[{name: refuse_to_show, count: 2}]")
+    world, result = run_small(*JOB, *private, WHOLE, "adversaries=[{name: refuse_to_show, count: 2}]")
     assert events(world, "Unchecked")
     assert max(row["finished_s"] - row["first_finished_s"] for row in result.steps) < WHOLE_S
 
 
 def test_checkers_and_rollbacks_leave_a_clean_model_that_an_audit_confirms(tmp_path):
     strike = "{name: sign_flip, count: 1, start_step: 2, stop_step: 3}"
-    result = job(GRACE, "protocol.rollback_steps=auto", f"adversaries=[{strike}, {{name: staller, count: 1}}]")
+    result = job(f"adversaries=[{strike}, {{name: staller, count: 1}}]")
     assert [row["byzantine"] for row in result.removals] == [True]
     write_publication(tmp_path, result)
     assert audit(tmp_path, head=result.blocks[-1].hash.hex()).verdict == "consistent"
 
 
 def test_the_bound_includes_the_pauses_if_a_quorum_needs_byzantine_peers():
-    needy = job(GRACE, "protocol.validators=2", "protocol.steps=2")
-    assert needy.summary["worst_step_s"] > 2 * needy.terms.pause_s > job().summary["worst_step_s"]
+    needy = job("protocol.validators=2", "protocol.steps=2")
+    assert needy.summary["worst_step_s"] > 2 * needy.terms.pause_s > job(NO_GRACE).summary["worst_step_s"]
 
 
 def test_the_bound_is_that_of_the_deadlines_once_an_honest_peer_was_away():
-    result = job(GRACE, "peers.table={peer: [0], offline: [100-130]}")
+    result = job("peers.table={peer: [0], offline: [100-130]}")
     assert result.summary["worst_step_s"] > result.terms.commit_s + result.terms.reveal_s
 
 
@@ -183,8 +183,11 @@ def test_the_bound_allows_for_a_peer_that_finishes_the_last_step_after_a_long_ou
     changes = {"peers.table": {"peer": [*range(6)], "offline": outages}}
     changes["network.host"] = "ideal"  # the outages are timed for these steps
     changes["adversaries"] = [{"name": "staller", "fraction": 0.3, "start_step": 2}]
-    figures = simdfl.simulate("cross_silo", changes, seed=1, baselines=False).figures
-    assert 1300 < figures["step_s"] <= figures["worst_step_s"]
+    figures = search(
+        lambda seed: simdfl.simulate("cross_silo", changes, seed=seed, baselines=False).figures,
+        lambda figures: figures["step_s"] > 1300,
+    )
+    assert figures["step_s"] <= figures["worst_step_s"]
 
 
 def late(count):
@@ -192,13 +195,13 @@ def late(count):
 
 
 def test_a_late_peer_stalls_only_one_step_of_a_job_that_has_no_byzantine_peer_left():
-    result = job(GRACE, late(1), "contracts.assumed_byzantine=0")
+    result = job(late(1), "contracts.assumed_byzantine=0")
     assert last_steps_s(result) < 1.2 * CALM_S
     assert is_unharmed(result)
 
 
 def test_the_bound_holds_if_honest_peers_are_late_beside_stallers():
-    assert is_unharmed(job(GRACE, late(2), stallers("starve")))
+    assert is_unharmed(job(late(2), stallers("starve")))
 
 
 @pytest.mark.parametrize(
@@ -206,13 +209,14 @@ def test_the_bound_holds_if_honest_peers_are_late_beside_stallers():
     [("contracts.assumed_byzantine", 0), ("protocol.validators", 2), ("contracts.work_s", 100_000)],
 )
 def test_a_setting_that_undoes_the_grace_is_named(key, value):
-    assert key in notice(job(GRACE, f"{key}={value}", "protocol.steps=2"), "weak_grace")
-    assert notice(job(GRACE), "weak_grace") is None
+    stated = "contracts.grace_percent=25"  # a derived grace gets no such notice
+    assert key in notice(job(stated, f"{key}={value}", "protocol.steps=2"), "weak_grace")
+    assert notice(job(stated), "weak_grace") is None
 
 
 def test_without_the_policy_pause_the_grace_is_refused():
     with pytest.raises(UserError, match=r"contracts\.grace_percent"):
-        job(GRACE, "contracts.absence=penalise", "protocol.steps=2")
+        job("contracts.grace_percent=25", PENALISING, "protocol.steps=2")
 
 
 @pytest.mark.parametrize(
@@ -220,7 +224,8 @@ def test_without_the_policy_pause_the_grace_is_refused():
 )
 def test_the_longest_delay_is_waited_out_and_not_punished(protocol):
     changes = {"protocol.name": protocol, "protocol.steps": 3, "peers.count": 6, "protocol.validators": 0}
-    changes["protocol.verification"] = "sampled"  # a grace would not wait
+    if protocol == "verified":
+        changes["contracts.grace_percent"] = 0  # a grace would not wait
     delayer = [{"name": "delayer", "count": 1, "params": {"delay_s": "max"}}]
     run = simdfl.simulate("quick", changes | {"adversaries": delayer}, baselines=False)
     assert 50 < run.figures["step_s"] < 130

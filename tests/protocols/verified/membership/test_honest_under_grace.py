@@ -10,9 +10,9 @@ from tests.support.audited_run import audit
 from tests.support.small_runs import PARTITIONED, build_small, run_small
 
 JOB = (
-    "protocol={steps: 6, validators: 0, checks: 1, rollback_steps: auto}",
+    "protocol={steps: 6, checks: 1}",
     *("peers={count: 7, device: gpu_rtx4090}", "learning.evaluate_every=1000"),
-    "contracts={assumed_byzantine: 2, absence: pause, grace_percent: 25, deal_s: null}",
+    "contracts={assumed_byzantine: 2, deal_s: null}",
     "beacon.epoch_outputs=16",
 )
 HEAVY = (

@@ -21,16 +21,21 @@ from simdfl.protocols.verified.requests import Requests
 from simdfl.scenario import load
 from simdfl.simulation import World, build
 from tests.support.attackers import Silent
+from tests.support.draws import always_check
 from tests.support.interference import stay_offline
 from tests.support.small_runs import (
     CHANNEL,
     COMMIT_S,
+    NO_GRACE,
+    PENALISING,
+    SAMPLED,
     attack,
     build_small,
     events,
     playing,
     removed,
     run_small,
+    sidelined,
     weights_agree,
 )
 
@@ -57,9 +62,12 @@ def test_a_latecomer_completes_its_probation_before_its_gradients_are_used() -> 
     assert max(probed) < min(committed)
 
 
-def test_a_peer_without_a_commitment_to_its_private_data_is_banned_and_no_validator_is_suspended() -> None:
+def test_a_peer_without_a_commitment_to_its_private_data_is_banned_and_no_validator_is_suspended(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Nobody can ever check its gradients, so this must not be treated as unavailable evidence."""
     world = build_small(*JOINS, "learning.privacy.data=private")
+    always_check(monkeypatch, world.job.terms.latecomers)
     [late] = [peer for peer in world.peers if peer.membership._plan.join_step]
     submit, late.has_data = late.chain.submit, lambda peer: True
 
@@ -70,12 +78,13 @@ def test_a_peer_without_a_commitment_to_its_private_data_is_banned_and_no_valida
     late.chain.submit = say_nothing_of_data  # type: ignore[method-assign]
     result = world.run()
     assert {(row["peer"], row["kind"]) for row in result.removals} == {(late.index, "banned")}
-    assert events(world, "Rests") == []
+    assert not sidelined(world)
 
 
-def test_committing_to_private_data_after_being_challenged_is_refused() -> None:
+def test_committing_to_private_data_after_being_challenged_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise, the voters would see the commitment, and slash the validator that had found none."""
     world = build_small(*JOINS, "learning.privacy.data=private")
+    always_check(monkeypatch, world.job.terms.latecomers)
     [late] = [peer for peer in world.peers if peer.membership._plan.join_step]
     submit, late.has_data, powers = late.chain.submit, lambda peer: True, Powers(late)
 
@@ -136,7 +145,7 @@ class Debtor(Quitter):
 
 
 def test_the_removals_table_records_the_fine_of_a_peer_that_leaves_and_withholds_its_last_secret() -> None:
-    world, result = run_small(playing(Debtor), "protocol.steps=5", "contracts.assumed_byzantine=2")
+    world, result = run_small(PENALISING, playing(Debtor), "protocol.steps=5", "contracts.assumed_byzantine=2")
     [fine] = events(world, "Fined")
     [row] = result.removals
     assert (row["peer"], row["kind"], int(row["slashed_wei"])) == (fine["peer"], "fined", fine["amount"])
@@ -171,7 +180,7 @@ def test_a_leaving_peer_does_not_slow_the_steps() -> None:
 @pytest.mark.parametrize("where", [(), CHANNEL], ids=["chain", "channel"])
 def test_a_crashed_peer_is_eventually_ejected_but_neither_fined_nor_slashed(where: tuple[str, ...]) -> None:
     crash = "faults=[{name: crash, count: 1, start_step: 2}]"
-    world, result = run_small(crash, "protocol.steps=16", *where)
+    world, result = run_small(PENALISING, crash, "protocol.steps=16", *where)
     assert result.completed
     assert weights_agree(world, result)
     assert len(removed(result, "unseated", byzantine=False)) == 1
@@ -179,20 +188,21 @@ def test_a_crashed_peer_is_eventually_ejected_but_neither_fined_nor_slashed(wher
 
 
 def test_a_peer_that_was_away_catches_up_and_works_again() -> None:
-    """A peer that is offline past one commit deadline is suspended once, but not removed.
+    """A peer that is offline past the grace of one commitment is suspended once, but not removed.
 
-    From step 20 on, it contributes or validates in every step.
+    From step 20 on, it contributes in every step.
     """
-    away = f"faults=[{{name: crash, count: 1, start_step: 3, params: {{return_after_s: {COMMIT_S + 30}}}}}]"
-    world, result = run_small(away, "protocol.steps=28")
+    away = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 20}}]"
+    world, result = run_small(
+        away, "protocol.steps=28", "contracts.assumed_byzantine=2"
+    )  # so that it can be spared
     assert result.completed
     assert result.removals == []
     assert weights_agree(world, result)
     [rests] = events(world, "Rests")
     peer = int.from_bytes(rests["peers"], "little").bit_length() - 1
     committed = {fields["step"] for fields in events(world, "Committed") if fields["peer"] == peer}
-    checked = {fields["step"] for fields in events(world, "Attested") if fields["validator"] == peer}
-    assert set(range(20, 29)) == (committed | checked) - set(range(20))
+    assert set(range(20, 29)) == committed - set(range(20))
 
 
 def test_a_failed_state_sync_is_retried_only_after_time_has_passed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -285,7 +295,7 @@ def lose_secret(world: World) -> None:
 
 
 def test_an_ejected_and_fined_peer_tops_up_its_stake_and_rejoins() -> None:
-    world = build_small("contracts.probation_steps=1", "protocol.steps=17")
+    world = build_small(PENALISING, "contracts.probation_steps=1", "protocol.steps=17")
     lose_secret(world)
     world.run()
     assert [fields["peer"] for fields in events(world, "Fined")] == [0]
@@ -294,7 +304,7 @@ def test_an_ejected_and_fined_peer_tops_up_its_stake_and_rejoins() -> None:
 
 def test_an_ejected_peer_rejoins_although_it_is_briefly_offline_at_that_moment() -> None:
     """It must not be mistaken for a peer that has crashed for good."""
-    world = build_small("contracts.probation_steps=1", "protocol.steps=17")
+    world = build_small(PENALISING, "contracts.probation_steps=1", "protocol.steps=17")
     lose_secret(world)
     membership = world.peers[0].membership
     come_back = membership.come_back
@@ -335,7 +345,7 @@ def test_a_withdrawal_blocked_by_a_front_running_challenge_is_retried() -> None:
 
 @pytest.mark.slow
 def test_an_ejected_peer_retries_rejoining_after_a_front_running_challenge_has_blocked_it() -> None:
-    world = build_small("contracts.probation_steps=1", "protocol.steps=80", playing(Obstructor))
+    world = build_small(PENALISING, "contracts.probation_steps=1", "protocol.steps=80", playing(Obstructor))
     lose_secret(world)
     world.run()
     assert [fields["suspect"] for fields in events(world, "Accused")] == [0]
@@ -353,7 +363,7 @@ class Stranger(Byzantine):
 def test_contribution_rewards_are_paid_although_some_peers_are_suspended() -> None:
     """Three attackers propose other amounts, so the majority needs the suspended peers."""
     paid = ("contracts.contribution={percent: 50, every: 2}", "protocol.steps=12")
-    world = build_small(playing(Stranger, 3), *paid)
+    world = build_small(NO_GRACE, playing(Stranger, 3), *paid)
     for peer in sorted(world.honest)[:2]:
         world.env.at(50.0, lambda peer=peer: stay_offline(world, peer, 95.0))
     world.run()
@@ -372,7 +382,7 @@ class Few(Silent):
 def test_a_withheld_secret_is_recoverable_after_several_peers_have_left() -> None:
     """The reconstruction threshold must not exceed the number of remaining honest peers."""
     few = ("peers.count=20", "protocol.steps=18", "contracts.deal_s=30", "contracts.assumed_byzantine=5")
-    world = build_small(playing(Few, 5), *few, "membership=[{count: 6, leave_step: 3}]")
+    world = build_small(PENALISING, playing(Few, 5), *few, "membership=[{count: 6, leave_step: 3}]")
     result = world.run()
     assert len(events(world, "Left")) == 6
     assert result.completed
@@ -427,7 +437,7 @@ def test_a_newcomer_joins_although_it_is_slower_than_all_others() -> None:
     world.run()
     assert [fields["step"] for fields in events(world, "Probed")] == [8]
     assert events(world, "Joined") == [{"peer": newcomer}]
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 def test_a_party_to_a_dispute_waits_for_its_stake_without_a_busy_loop() -> None:
@@ -461,5 +471,5 @@ def test_a_run_is_aborted_when_all_honest_peers_have_crashed(settings: tuple[str
 def test_the_reported_detection_probability_is_that_before_latecomers_join() -> None:
     """While the founders are alone, the contracts sample one validator, not three."""
     late = ("membership=[{count: 2, join_step: 3}]", "contracts.probation_steps=1", "protocol.steps=4")
-    _, result = run_small(*late, "protocol.validators=3")
+    _, result = run_small(SAMPLED, *late, "protocol.validators=3")
     assert result.assurance[0]["detection_probability"] == pytest.approx(1 / 7 * 5 / 7)

@@ -6,16 +6,17 @@ from typing import Any
 
 import pytest
 
+from tests.support.draws import script_draws
 from tests.support.interference import delay_messages, delay_some_calls, stay_offline_at
-from tests.support.small_runs import events, rests_of_the_first, usual_world, weights_agree
+from tests.support.small_runs import PENALISING, SAMPLED, events, rests_of_the_first, usual_world, weights_agree
 
 BACK = 10
 """The step in which peer 0 is back from its first rest."""
 
 
-def after_a_rest(*more: str, steps: int = 12, seed: int = 1) -> Any:
+def after_a_rest(*more: str, steps: int = 12) -> Any:
     """Return a world in which peer 0 is late in step 1, and then rests."""
-    world = usual_world("peers.count=8", f"protocol.steps={steps}", *more, seed=seed)
+    world = usual_world(PENALISING, "peers.count=8", f"protocol.steps={steps}", *more)
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     return world
 
@@ -59,8 +60,11 @@ def test_keep_seat_prevents_ejection_even_if_it_is_delayed_for_most_of_the_deadl
     assert events(world, "SeatKept") == [{"peer": 0}]
 
 
-def test_a_validator_that_lacks_only_the_previous_steps_weights_is_not_ejected() -> None:
-    world = after_a_rest("protocol.validators=3", seed=6)
+def test_a_validator_that_lacks_only_the_previous_steps_weights_is_not_ejected(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    world = after_a_rest(SAMPLED)
+    script_draws(monkeypatch, lambda draw: (draw.validator, draw.step) == (0, BACK - 1))
     peer, history, keep = world.peers[0], world.chain.history, world.peers[0].keep
     starve(world, ("STATE",))
 

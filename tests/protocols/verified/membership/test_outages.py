@@ -16,14 +16,14 @@ from tests.support.attackers import Silent, ask
 from tests.support.interference import stay_offline
 from tests.support.small_runs import (
     CHANNEL,
-    SOON,
+    PENALISING,
     attack,
     build_small,
     default_channel,
     events,
     playing,
     removed,
-    rested,
+    sidelined,
     usual_world,
 )
 
@@ -52,7 +52,7 @@ def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
 @pytest.mark.slow
 def test_an_attacker_is_banned_although_half_of_the_voters_vote_after_the_voting_periods() -> None:
     """Attackers can delay voters' state sync, so the dispute must be adjourned, not dismissed."""
-    world = usual_world(attack("sign_flip", count=1), "protocol.steps=90", "output.audit=true")
+    world = usual_world(PENALISING, attack("sign_flip", count=1), "protocol.steps=90", "output.audit=true")
 
     def judge_late(judge: Any, *case: Any) -> Any:
         yield world.env.sleep(2.5 * world.job.terms.vote_s)
@@ -86,7 +86,7 @@ def test_a_voter_whose_weights_arrive_late_still_waits_fully_for_the_evidence() 
 
 def test_a_dispute_is_decided_although_all_peers_were_offline_at_its_deadline() -> None:
     """Otherwise, its parties could never withdraw their stakes."""
-    world = build_small(attack("sign_flip", count=2), *SOON)
+    world = build_small(attack("sign_flip", count=2))
     assert world.chain is not None
     hearings: list[int] = []
 
@@ -130,7 +130,8 @@ def test_a_transaction_submitted_during_a_brief_outage_is_sent_afterwards(functi
     chain.submit = lose_connection  # type: ignore[method-assign]
     result = world.run()
     assert missed
-    assert result.removals == events(world, "Rests") == []
+    assert not result.removals
+    assert not sidelined(world)
     assert len(events(world, "Withdrawn")) == 10
 
 
@@ -162,7 +163,7 @@ def test_a_brief_outage_during_the_gradient_exchange_does_not_slow_the_steps(los
     world = build_small("protocol.steps=8")
     world.env.at(lost_s, lambda: stay_offline(world, 3, 1.0))
     result = world.run()
-    assert events(world, "Rests") == []
+    assert not sidelined(world)
     assert result.summary["step_s"] == pytest.approx(4.0, abs=0.01)
 
 
@@ -195,7 +196,7 @@ def test_a_dealer_is_not_suspended_if_its_honest_neighbours_are_briefly_offline(
     """Its broadcast may then reach nobody, so others must also be able to fetch the transcript from
     the dealer.
     """
-    few = ("peers.count=8", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=2")
+    few = ("peers.count=8", "contracts.assumed_byzantine=2", "protocol.steps=2")
     world = build_small(playing(Barrier, 2), *few)
     near = {peer: world.honest & set(world.network.neighbours(peer)) for peer in world.honest}
     alone = min(near, key=lambda peer: len(near[peer]))
@@ -211,13 +212,13 @@ def test_a_dealer_is_not_suspended_if_its_honest_neighbours_are_briefly_offline(
     world.network.broadcast = interrupt  # type: ignore[method-assign]
     world.run()
     assert len(missed) == 2
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 @pytest.mark.parametrize(("lost", "liar"), [("advance", "withhold_reveal"), ("close", "sign_flip")])
 def test_transactions_that_end_a_phase_or_a_dispute_are_retried(lost: str, liar: str) -> None:
     """Every peer's first attempt is lost, and the job must not stall."""
-    world, has_lost = build_small(attack(liar, 2), "protocol.steps=12"), set[int]()
+    world, has_lost = build_small(PENALISING, attack(liar, 2), "protocol.steps=12"), set[int]()
 
     def lose_first(peer: int, submit: Any, *call: Any, **more: Any) -> None:
         if call[1] == lost and peer not in has_lost:
@@ -245,7 +246,7 @@ def test_a_one_second_outage_causes_no_suspension_on_a_chain_with_very_short_blo
 
     world.chain.on_block.append(interrupt)
     assert world.run().completed
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 class Blinker(Byzantine):
@@ -279,7 +280,7 @@ def test_attackers_cannot_hoard_responses_by_going_offline_repeatedly(liar: type
     """Bandwidth DoS: resending all that they have missed at each return would saturate the victim's uplink."""
     world = usual_world(playing(liar, 4), "protocol.steps=8", "learning.nominal_parameters=1000000")
     assert world.run().completed
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
     assert all(world.chain.history.counted.values())
 
 
@@ -303,5 +304,5 @@ def test_a_peer_that_reconnects_repeatedly_is_not_sent_the_same_blocks_each_time
     few = "topology={name: random_regular, params: {degree: 3}}"
     world = default_channel(playing(Fetcher), "peers.count=10", "protocol.steps=10", few, *lines)
     assert world.run().completed
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
     assert world.network.bytes_by_class()["chain"].max() < 2e6

@@ -7,11 +7,11 @@ import pytest
 import simdfl
 from simdfl.peers.behaviour import Byzantine
 from simdfl.results.text.headline import finding
-from tests.protocols.verified.membership.test_grace import GRACE, JOB, WHOLE, is_unharmed, job, notice
+from tests.protocols.verified.membership.test_grace import JOB, WHOLE, is_unharmed, job, notice
 from tests.support.small_runs import PARTITIONED, build_small, events, run_small, seated_at
 
 STEPS = 14
-LONG = (GRACE, f"protocol.steps={STEPS}", "protocol.rollback_steps=auto")
+LONG = f"protocol.steps={STEPS}"
 STRAGGLERS = "faults=[{name: straggler, peers: [0, 1]}]"
 QUANTISED = (WHOLE, "learning.compression={name: stochastic, params: {bits: 8}}")
 
@@ -41,7 +41,7 @@ def is_applied(result):
 @pytest.mark.parametrize("exchange", [PARTITIONED, WHOLE])
 def test_an_honest_job_gets_the_slow_devices_or_links_that_an_update_needs(exchange):
     """COMMIT drops two stragglers, and the exchange two thin links: four gradients are left, and five needed."""
-    result = job(*LONG, exchange, STRAGGLERS, links(10, 10))
+    result = job(LONG, exchange, STRAGGLERS, links(10, 10))
     assert 1 <= result.summary["skipped_steps"] <= 4
     assert is_unharmed(result)
 
@@ -50,28 +50,26 @@ def test_an_honest_job_gets_the_slow_devices_or_links_that_an_update_needs(excha
 @pytest.mark.parametrize("strategy", ["rush", "pump"])
 def test_attackers_force_skips_only_until_the_patience_covers_the_stragglers(strategy, exchange):
     """A straggler needs 300 s and the others 30 s, so four doublings suffice, and one more after the decay."""
-    result = job(*LONG, *exchange, STRAGGLERS, stallers(strategy))
+    result = job(LONG, *exchange, STRAGGLERS, stallers(strategy))
     assert 1 <= result.summary["skipped_steps"] <= 5
     assert is_unharmed(result)
 
 
 def test_the_patience_also_covers_devices_that_the_deadline_does_not():
-    result = job(*LONG, *QUANTISED, STRAGGLERS, stallers("rush"), "contracts.commit_s=180")
+    result = job(LONG, *QUANTISED, STRAGGLERS, stallers("rush"), "contracts.commit_s=180")
     assert result.summary["skipped_steps"] <= 5
     assert is_unharmed(result)
 
 
 @pytest.mark.parametrize("exchange", [PARTITIONED, WHOLE])
 def test_a_link_of_half_the_speed_is_waited_for_and_one_of_a_tenth_is_left_out(exchange):
-    half, tenth = job(GRACE, exchange, links(50)), job(GRACE, exchange, links(10))
+    half, tenth = job(exchange, links(50)), job(exchange, links(10))
     assert (half.summary["left_out_share"], half.summary["fallback_steps"] or 0) == (0, 0)
     assert tenth.summary["left_out_share"] == pytest.approx(1 / 8)
 
 
 def test_a_fallback_gives_a_withheld_gradient_no_second_allowance():
-    result = job(
-        GRACE, "protocol.steps=2", "adversaries=[{name: withhold_part, peers: [7], params: {victims: 7}}]"
-    )
+    result = job("protocol.steps=2", "adversaries=[{name: withhold_part, peers: [7], params: {victims: 7}}]")
     whole_s = 7 * 8
     assert result.summary["fallback_steps"]
     assert result.steps[1]["first_finished_s"] - result.steps[0]["first_finished_s"] < 4 * whole_s
@@ -80,13 +78,13 @@ def test_a_fallback_gives_a_withheld_gradient_no_second_allowance():
 def test_peers_with_thin_downlinks_use_the_patience_although_a_quorum_has_revealed():
     """Attackers report all gradients as missing at once, so an update needs the reports of the two thin links."""
     thin = "peers.table={peer: [2, 3], downlink_mbps: [20, 20]}"
-    result = job(*LONG, WHOLE, thin, seated_at(Disowning, [6, 7]))
+    result = job(LONG, WHOLE, thin, seated_at(Disowning, [6, 7]))
     assert 1 <= result.summary["skipped_steps"] <= 5
 
 
 def test_a_patience_beyond_the_deadline_of_reveal_is_honoured_by_a_pause():
     """Two gradients always come after that deadline, and an update needs one of them, as two peers are mute."""
-    world = build_small(*JOB, *LONG, WHOLE, seated_at(Mute, [6, 7]))
+    world = build_small(*JOB, LONG, WHOLE, seated_at(Mute, [6, 7]))
     delay_s = 1.2 * world.job.terms.reveal_s
     for peer in world.peers[:2]:
         send = peer.exchange.send
@@ -97,7 +95,7 @@ def test_a_patience_beyond_the_deadline_of_reveal_is_honoured_by_a_pause():
 
 
 def test_a_flood_of_requests_prolongs_starving():
-    starved, flooded = (job(GRACE, WHOLE, stallers(strategy)) for strategy in ("starve", "flood"))
+    starved, flooded = (job(WHOLE, stallers(strategy)) for strategy in ("starve", "flood"))
     assert flooded.summary["update_s"] > 1.05 * starved.summary["update_s"]
     assert is_unharmed(flooded)
 
@@ -106,17 +104,17 @@ def test_a_flood_of_requests_prolongs_starving():
 
 
 def test_the_time_of_an_update_includes_the_skipped_steps():
-    result = job(*LONG, PARTITIONED, STRAGGLERS, stallers("rush"))
+    result = job(LONG, PARTITIONED, STRAGGLERS, stallers("rush"))
     ends_s = [row["finished_s"] for row in result.steps]
     all_s = result.summary["update_s"] * sum(is_applied(result)[1:])
     assert all_s == pytest.approx(result.summary["step_s"] * (len(ends_s) - 1))
     assert ends_s[-1] - ends_s[0] <= all_s <= result.simulated_s - ends_s[0]  # with the last step's checks
     assert result.summary["update_s"] > result.summary["step_s"]
-    assert job(GRACE).summary["update_s"] == job(GRACE).summary["step_s"]
+    assert job().summary["update_s"] == job().summary["step_s"]
 
 
 def test_left_out_gradients_are_counted_over_the_applied_updates_with_all_suspensions():
-    result = job(*LONG, PARTITIONED, STRAGGLERS, links(10, 10))
+    result = job(LONG, PARTITIONED, STRAGGLERS, links(10, 10))
     due = 8 * sum(is_applied(result))
     missing = due - result.summary["updates_used"]
     assert any(row["rests"] for row in result.peers)
@@ -146,7 +144,7 @@ def test_the_summary_opens_with_skipped_updates_and_names_absent_data():
 
 def test_a_pause_that_a_grace_has_brought_forward_counts_from_its_beginning():
     """Two thin links are suspended, so the quorum needs the stragglers, and pauses long before its hour."""
-    world, result = run_small(*JOB, *LONG, STRAGGLERS, links(10, 10), "contracts.commit_s=3600")
+    world, result = run_small(*JOB, LONG, STRAGGLERS, links(10, 10), "contracts.commit_s=3600")
     paused = {(fields["phase"], fields["round"]): fields["since"] for fields in events(world, "Paused")}
     begun = {}
     for block in world.chain.blocks:
@@ -161,14 +159,14 @@ def test_a_pause_that_a_grace_has_brought_forward_counts_from_its_beginning():
 def test_the_bound_grows_with_each_pass_that_a_peer_makes_in_a_step():
     """A peer makes its own gradient and two checks. The bound has that twice, as a patience can double it."""
     usual, slow = (
-        job(GRACE, WHOLE, f"faults=[{{name: straggler, peers: [0], params: {{factor: {f}}}}}]") for f in (20, 22)
+        job(WHOLE, f"faults=[{{name: straggler, peers: [0], params: {{factor: {f}}}}}]") for f in (20, 22)
     )
     more_s = 2 * 3 * 20
     assert slow.summary["worst_step_s"] - usual.summary["worst_step_s"] == pytest.approx(1.046 * more_s, rel=0.02)
 
 
 def test_recurring_fallbacks_name_the_compression_that_needs_no_sum():
-    assert "stochastic" in notice(job(GRACE, stallers("sabotage")), "fallbacks")
+    assert "stochastic" in notice(job(stallers("sabotage")), "fallbacks")
 
 
 def test_qsgd_rounds_stochastically():

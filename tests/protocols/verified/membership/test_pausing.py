@@ -101,7 +101,7 @@ def test_a_straggler_is_not_ejected_and_delays_only_one_step_per_dispute_window(
 
 
 def test_a_paused_job_recovers_a_secret_although_outages_lost_the_first_shares_sent_for_it():
-    world = build_small("contracts.absence=pause")
+    world = build_small()
     stay_offline_at(world, [9], 3000, "Locked", output=2)
     stay_offline_at(world, range(4, 8), 1000, "Withheld", output=2)
     stay_offline_at(world, [8], 3000, "Withheld", output=2)

@@ -15,7 +15,7 @@ from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from tests.support.attackers import ask, refuse_requests
 from tests.support.interference import delay_messages
-from tests.support.small_runs import SAMPLING, events, playing, removed, rested, usual_world
+from tests.support.small_runs import BARE, SAMPLED, events, playing, removed, sidelined, usual_world
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("no_seat_is_kept")]
 
@@ -69,7 +69,7 @@ def test_a_suspended_peer_is_not_ejected_when_attackers_queue_for_weights_before
     job = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=24", "chain.profile=arbitrum")
     model = ("learning.compression.name=top_k", "learning.nominal_parameters=5000000", "peers.device=gpu_h100")
     lines = ("network.uplink_mbps=100", "network.downlink_mbps=1000", f"peers.count={peers}")
-    world = build(loads(SAMPLING, "x", (*job, *model, *lines, playing(Clogger, liars)), seed=seed).scenario)
+    world = build(loads(BARE, "x", (SAMPLED, *job, *model, *lines, playing(Clogger, liars)), seed=seed).scenario)
     result = world.run()
     assert world.job.terms.byzantine == liars
     assert not removed(result, "unseated", byzantine=False)
@@ -212,9 +212,9 @@ class FirstInLine(Byzantine):
 def test_attackers_that_are_first_in_every_response_queue_get_no_honest_peer_suspended() -> None:
     """Fetching their gradients must fit into half of the deadline, after which a peer counts as late."""
     job = ("beacon.group=ideal", "learning.model.name=logistic", "peers.count=20", playing(FirstInLine, 5))
-    world = build(loads(SAMPLING, "x", (*job, *LINES, "protocol.steps=5"), seed=1).scenario)
+    world = build(loads(BARE, "x", (*job, *LINES, "protocol.steps=5"), seed=1).scenario)
     world.run()
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
     assert all(fields["counted"] for fields in events(world, "Counted"))
 
 
@@ -247,7 +247,7 @@ def test_repeated_suspensions_and_request_floods_cannot_abort_the_job() -> None:
     model = ("learning.compression.name=top_k", "learning.nominal_parameters=10000000", "peers.device=gpu_h100")
     adam = ("learning.optimiser.name=adam", "learning.optimiser.learning_rate=0.003", "output.audit=false")
     lines = ("network.uplink_mbps=100", "network.downlink_mbps=10000", "peers.count=20")
-    world = build(loads(SAMPLING, "x", (*job, *model, *adam, *lines, playing(Ender, 4)), seed=2).scenario)
+    world = build(loads(BARE, "x", (SAMPLED, *job, *model, *adam, *lines, playing(Ender, 4)), seed=2).scenario)
     result = world.run()
     assert len(events(world, "Rests")) > 10
     assert result.completed
@@ -423,4 +423,4 @@ def test_a_validators_request_for_evidence_does_not_queue_behind_those_of_voters
     world = build(load("assurance", [playing(Jumper), "peers.count=40", "protocol.steps=6"], seed=1).scenario)
     world.run()
     assert events(world, "Accused")
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest

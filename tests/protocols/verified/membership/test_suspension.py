@@ -20,10 +20,12 @@ from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.scenario import load, loads
 from simdfl.simulation import RunResult, World, build
 from tests.support.attackers import Mute, ask, refuse_requests
+from tests.support.draws import always_check
 from tests.support.small_runs import (
+    BARE,
     COMMIT_S,
     ONE_VALIDATOR,
-    SAMPLING,
+    SAMPLED,
     build_small,
     events,
     liars_of,
@@ -31,6 +33,7 @@ from tests.support.small_runs import (
     removed,
     rested,
     seated_at,
+    sidelined,
 )
 
 
@@ -76,7 +79,9 @@ def test_attackers_within_the_default_bound_force_no_skipped_update_in_a_job_wit
 
 
 SAMPLING_ALONE = (
-    "protocol={verification: sampled, clip_radius: 1.3}",
+    "protocol={}",
+    SAMPLED,
+    "protocol.clip_radius=1.3",
     "beacon.epoch_outputs=32",
     "contracts.assumed_byzantine=6",
 )
@@ -128,7 +133,7 @@ def test_validators_are_not_late_when_finality_delays_the_news_of_a_phase() -> N
     late = ("chain.finality_blocks=4", "contracts.assumed_byzantine=null", "protocol.steps=12", playing(Late, 2))
     world = build(load("private_data", [*late]).scenario)
     world.run()
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 VICTIMS = (0, 1, 2, 3)
@@ -171,9 +176,9 @@ class LyingOutrunner(Outrunner):
         return (-1000 if turn.step == self.coalition.notes.get("back") else 1) * turn.own_gradient()
 
 
-def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
+def outrun(liar: type[Byzantine]) -> tuple[World, RunResult]:
     """Run the demo on a fast chain, with validators alone."""
-    job = (seated_at(liar, [14, 15, 16, 17, 18, 19]), "protocol.steps=14", "beacon.group=ideal", f"seed={seed}")
+    job = (seated_at(liar, [14, 15, 16, 17, 18, 19]), "protocol.steps=14", "beacon.group=ideal")
     chain = ("chain.profile=arbitrum", "chain.block_time_s=null")
     world = build(
         load("byzantine_30pct", [*job, *chain, *SAMPLING_ALONE, "protocol.arithmetic.name=exact"]).scenario
@@ -198,12 +203,15 @@ def test_peers_back_from_suspension_do_not_wait_for_a_confirmation_that_needs_th
 
     State sync must accept older ones.
     """
-    assert outrun(Outrunner, 1)[1].removals == []
+    assert outrun(Outrunner)[1].removals == []
 
 
-def test_an_invalid_gradient_is_convicted_in_the_step_in_which_suspended_voters_return() -> None:
+def test_an_invalid_gradient_is_convicted_in_the_step_in_which_suspended_voters_return(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """A majority needs their votes, so they must obtain that step's weights."""
-    world, _ = outrun(LyingOutrunner, 3)
+    always_check(monkeypatch, range(14, 20))
+    world, _ = outrun(LyingOutrunner)
     assert {fields["finding"] for fields in events(world, "Closed")} == {Finding.GUILTY}
 
 
@@ -267,7 +275,7 @@ def test_a_peer_with_ordinary_bandwidth_is_not_suspended_because_others_are_fast
     for peer in range(6):
         world.network.narrow_line(peer, 10.0)
     world.run()
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
 
 
 class ColdShoulder(Byzantine):
@@ -377,7 +385,7 @@ def test_attackers_reduce_the_number_of_validators_only_above_the_default_byzant
     to validate.
     """
     job = ("peers.count=20", f"contracts.assumed_byzantine={liars}", "protocol.steps=2", "contracts.commit_s=90")
-    world = build_small(*job, playing(LateTogether, liars))
+    world = build_small(SAMPLED, *job, playing(LateTogether, liars))
     world.run()
     assert rested(world) == liars_of(world)
     assert len(read_draws(events(world, "StepOpened")[2]["draws"])) == validators
@@ -411,11 +419,13 @@ class Shifts(Byzantine):
 def test_an_attacker_on_probation_cannot_force_skipped_updates() -> None:
     """An extra validator for it would leave too few contributors while its colluders withhold their gradients."""
     job = ("peers.count=21", "contracts.probation_steps=1", "protocol.steps=30", playing(Shifts, 6))
-    world = build(loads(SAMPLING, "x", (*job, "beacon.group=ideal", "learning.model.name=logistic")).scenario)
+    world = build(
+        loads(BARE, "x", (SAMPLED, *job, "beacon.group=ideal", "learning.model.name=logistic")).scenario
+    )
     world.run()
     assert world.job.terms.byzantine == 6
     assert events(world, "Probed")
-    assert not rested(world) & world.honest
+    assert not sidelined(world) & world.honest
     assert all(step["counted"] for step in events(world, "Counted"))
 
 
@@ -441,7 +451,7 @@ def test_a_suspended_peer_catches_up_although_sixteen_attackers_serve_it_nothing
     """Replaying eight steps with a timeout for each silent peer must not get it ejected."""
     job = ("beacon.group=ideal", "chain.profile=arbitrum", "learning.compression.name=top_k", "protocol.steps=45")
     sizes = ("peers.count=40", "contracts.assumed_byzantine=16", playing(Starver, 16), "contracts.commit_s=68")
-    world = build(loads(SAMPLING, "x", (*job, *sizes)).scenario)
+    world = build(loads(BARE, "x", (SAMPLED, *job, *sizes)).scenario)
     result = world.run()
     assert rested(world) & world.honest
     assert not removed(result, "unseated", byzantine=False)

@@ -15,8 +15,9 @@ from simdfl.protocols.verified.partitioned.messages import NONCE, PART, REPORT
 from tests.support.audited_run import audit_with_head
 from tests.support.plain_job import plain_weights
 from tests.support.small_runs import (
+    NO_GRACE,
+    NO_ROLLBACKS,
     PARTITIONED,
-    SOON,
     attack,
     build_small,
     calm_run,
@@ -26,6 +27,7 @@ from tests.support.small_runs import (
     rested,
     run_small,
     seated_at,
+    sidelined,
     weights_agree,
 )
 
@@ -36,7 +38,7 @@ SHORT = (PARTITIONED, "protocol.steps=4")
 @pytest.mark.parametrize("name", ["sign_flip", "nan", "inf"])
 def test_senders_of_invalid_gradients_are_removed_without_a_fallback_to_whole_updates(name):
     """Sign-flipped or non-finite gradients get exactly their senders removed, and accuracy still exceeds 60 %."""
-    world, result = run_small(PARTITIONED, *SOON, attack(name, 2))
+    world, result = run_small(PARTITIONED, "protocol.steps=14", attack(name, 2))
     assert result.summary["fallback_steps"] == 0
     assert {row["peer"] for row in result.removals} == liars_of(world)
     assert result.accuracy > 0.6
@@ -51,13 +53,13 @@ def test_sabotaging_the_exchange_forces_a_fallback_to_whole_updates_but_does_not
     The weights match a NumPy reference, nobody is penalised, and the summary reports the fallbacks and recommends
     exchanging whole updates.
     """
-    world, result = run_small(*SHORT, "protocol.validators=0", attack(name, 1))
+    world, result = run_small(*SHORT, attack(name, 1))
     assert result.summary["fallback_steps"] == 2
     assert result.summary["faster_exchange"]["name"] == "whole"
     assert "fallbacks" in {notice.code for notice in result.summary["notices"]}
     assert result.params == pytest.approx(plain_weights(world, range(4)), abs=1e-6)
     assert weights_agree(world, result)
-    assert not rested(world)
+    assert not sidelined(world)
     assert not result.removals
 
 
@@ -66,7 +68,7 @@ def test_attackers_that_hide_a_false_sum_behind_false_sketches_are_banned_and_na
 
     No step falls back to whole updates, and no honest peer is removed.
     """
-    world, result = run_small(PARTITIONED, *SOON, attack("aggregation_shift", 2, size=0.1))
+    world, result = run_small(PARTITIONED, attack("aggregation_shift", 2, size=0.1), NO_ROLLBACKS)
     assert result.summary["fallback_steps"] == 0
     assert removed(result, "banned", True) == liars_of(world) == {row["peer"] for row in result.removals}
     outcome = audit_with_head(tmp_path / "run", result)
@@ -104,7 +106,7 @@ def test_peers_that_were_sent_a_false_sum_fetch_the_one_accepted_on_chain_and_re
     assert weights_agree(world, result)
     assert len({peer.state.digest for peer in world.peers}) == 1
     assert not events(world, "Accused")
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 def tamper(world, change):
@@ -123,7 +125,7 @@ def test_a_tampered_nonce_report_context_or_gradient_sketch_forces_a_fallback_to
     Otherwise, an attacker could choose the seed of the sum's check, choose the clip factors, or frame a peer with
     a report that was made under other clip factors.
     """
-    world = build_small(*SHORT, "protocol.validators=0")
+    world = build_small(*SHORT)
 
     def change(sent, pieces, receiver):
         other = bytes([pieces[piece][0] ^ 1]) + pieces[piece][1:] if sent == topic else None
@@ -134,7 +136,7 @@ def test_a_tampered_nonce_report_context_or_gradient_sketch_forces_a_fallback_to
 
 
 def test_a_sketch_that_other_owners_have_accepted_does_not_vouch_for_a_tampered_one():
-    world = build_small(*SHORT, "protocol.validators=0")
+    world = build_small(*SHORT)
 
     def change(topic, pieces, receiver):
         return (pieces[0], bytes(len(pieces[1])), pieces[2]) if (topic, receiver) == (PART, 3) else pieces
@@ -180,7 +182,7 @@ def test_a_validator_fetches_a_missing_header_of_the_accepted_sum_and_abstains_i
 def test_peers_fall_back_to_whole_updates_to_exclude_a_contributor_that_is_losing_an_open_dispute(monkeypatch):
     """A majority has voted against it, so none of its gradients may be included. Not every step may fall back."""
     monkeypatch.setattr("simdfl.chain.history.ChainHistory.distrusted", [9])
-    world, result = run_small(*SHORT, "protocol.validators=0")
+    world, result = run_small(*SHORT)
     assert not any(9 in counted for counted in world.chain.history.counted.values())
     assert 0 < result.summary["fallback_steps"] < 4
 
@@ -190,7 +192,12 @@ def test_a_peer_that_was_offline_is_suspended_then_catches_up_and_sums_a_partiti
     """No step falls back to whole updates, and all peers end with the same weights."""
     away = "faults=[{name: crash, peers: [0], start_step: 2, params: {return_after_s: 200}}]"
     world, result = run_small(
-        PARTITIONED, away, "protocol.steps=24", f"contracts.absence={absence}", "contracts.probation_steps=1"
+        PARTITIONED,
+        away,
+        "protocol.steps=24",
+        f"contracts.absence={absence}",
+        "contracts.probation_steps=1",
+        NO_GRACE,
     )
     assert result.summary["fallback_steps"] == 0
     assert rested(world) == {0}

@@ -10,7 +10,16 @@ from simdfl.results.replay.scenes import scenes_of
 from simdfl.results.text.bottleneck import exchange_sentence
 from tests.support.audited_run import audit_with_head
 from tests.support.plain_job import plain_weights
-from tests.support.small_runs import PARTITIONED, TUNED, attack, build_small, events, run_small, weights_agree
+from tests.support.small_runs import (
+    PARTITIONED,
+    PENALISING,
+    TUNED,
+    attack,
+    build_small,
+    events,
+    run_small,
+    weights_agree,
+)
 
 LARGE = ("learning.nominal_parameters=25000000", "network.uplink_mbps=20", "network.downlink_mbps=20", *TUNED)
 FEATURES = {
@@ -22,7 +31,7 @@ FEATURES = {
     "canaries": ["protocol.canary_permille=400"],
     "newcomer": ["membership=[{join_step: 1}]", "contracts.probation_steps=2", "protocol.steps=20"],
     "leaver": ["membership=[{leave_step: 2}]"],
-    "pause": ["contracts.absence=pause"],
+    "penalised absence": [PENALISING],
     "overlay": ["network.routing=overlay", *LARGE],
     "local knowledge": ["network.knowledge=local"],
     "forks": ["chain.reorgs=[{at_s: 120, depth: 2}]", "contracts.deal_s=null", "chain.finality_blocks=2"],
@@ -57,10 +66,8 @@ def test_an_honest_job_with_any_supported_feature_needs_no_fallback_to_whole_upd
 
 @pytest.mark.extended
 def test_traffic_sketching_time_and_step_time_match_their_closed_form_values():
-    """Ten peers and no validators: each sends nine partitions and nine sums of 10 MB, at 20 Mbit/s."""
-    _, result = run_small(
-        PARTITIONED, *LARGE, "protocol.validators=0", "protocol.steps=3", "learning.nominal_flops=1"
-    )
+    """Ten peers: each sends nine partitions and nine sums of 10 MB, at 20 Mbit/s."""
+    _, result = run_small(PARTITIONED, *LARGE, "protocol.steps=3", "learning.nominal_flops=1")
     frame = 24 + 65
     figures = result.summary
     assert figures["gradient_bytes"] == 9 * (2 * 10**7 + 8192 + 32 + 32 + 2 * frame)
@@ -125,9 +132,7 @@ def test_the_replay_shows_who_summed_the_partitions_and_which_step_fell_back_to_
 
 
 def test_float16_compression_halves_the_bytes_of_gradient_partitions_but_not_of_their_sums():
-    _, result = run_small(
-        PARTITIONED, *LARGE, "protocol.validators=0", "protocol.steps=2", "learning.compression.name=float16"
-    )
+    _, result = run_small(PARTITIONED, *LARGE, "protocol.steps=2", "learning.compression.name=float16")
     assert result.summary["gradient_bytes"] == pytest.approx(9 * (5e6 + 10e6), rel=1e-3)
 
 

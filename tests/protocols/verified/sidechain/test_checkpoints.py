@@ -443,7 +443,7 @@ def test_a_sidechain_is_refused_if_its_quorum_would_need_a_byzantine_vote() -> N
 @pytest.mark.slow
 def test_the_sidechain_does_not_resume_after_the_base_chain_has_released_the_stakes() -> None:
     """After so long an outage, attackers would have nothing to lose. The run must end as aborted."""
-    job = (*CHANNEL, "protocol.steps=14", "protocol.validators=3")
+    job = (*CHANNEL, "protocol.steps=14")
     away_s = anchor_window_s(build_small(*job).job.terms) + 100
     away = f"faults=[{{name: crash, count: 4, start_step: 2, params: {{return_after_s: {away_s}}}}}]"
     world, result = run_small(*job, "adversaries=[{name: sign_flip, count: 3, start_step: 4}]", away)

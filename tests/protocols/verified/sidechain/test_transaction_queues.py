@@ -216,7 +216,6 @@ def test_an_attacker_is_banned_although_votes_queue_behind_transactions_that_rec
     delay their votes.
     """
     settings = ("peers.count=18", "protocol.canary_permille=10", "protocol.steps=10")
-    settings += ("contracts.commit_s=2844", "contracts.recover_s=4745")  # the draws depend on them
     world = default_channel(
         *settings, "learning.model.name=mlp", liars((NarrowAndLeaves, 1), (Escapes, 4)), seed=7
     )

@@ -67,7 +67,7 @@ def test_free_transactions_of_a_megabyte_force_no_skipped_update() -> None:
 @pytest.mark.parametrize("quiet_s", [1.0, 3600.0])
 def test_a_flood_of_small_transactions_leaves_most_of_every_uplink_free(quiet_s: float) -> None:
     """That holds also after an idle hour, in which attackers must not accumulate allowance."""
-    world = build_small(*CHANNEL, "contracts.deal_s=17", "network.uplink_mbps=2", "network.downlink_mbps=16")
+    world = build_small(*CHANNEL, "contracts.deal_s=null", "network.uplink_mbps=2", "network.downlink_mbps=16")
     world.env.run(until=quiet_s)
     before = world.network.bytes_by_class()["chain"]
     for liar in world.peers[:3]:

@@ -17,11 +17,15 @@ from simdfl.peers.powers import Powers
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.disputes.evidence import Evidence
 from simdfl.protocols.verified.job import Gradient
+from tests.support.draws import always_check, always_validate
 from tests.support.small_runs import (
-    SOON,
+    PENALISING,
+    SAMPLED,
     attack,
     build_small,
     events,
+    finish,
+    liars_of,
     playing,
     reasons,
     removed,
@@ -44,7 +48,7 @@ from tests.support.small_runs import (
     ],
 )
 def test_a_provable_offence_costs_the_whole_stake_and_harms_no_honest_peer(name: str, reason: str) -> None:
-    world, result = run_small(attack(name, count=2), *SOON)
+    world, result = run_small(attack(name, count=2))
     assert result.completed
     assert weights_agree(world, result)
     assert reasons(result) == {reason}
@@ -77,8 +81,8 @@ def test_a_gradient_that_does_not_match_its_commitment_is_treated_as_missing() -
 
 
 def test_a_withheld_secret_is_recovered_and_its_dealer_ejected_and_fined_an_eighth() -> None:
-    honest, _ = run_small("protocol.steps=6")
-    world, result = run_small(attack("withhold_reveal", count=1), "protocol.steps=6")
+    honest, _ = run_small(PENALISING, "protocol.steps=6")
+    world, result = run_small(PENALISING, attack("withhold_reveal", count=1), "protocol.steps=6")
     assert result.completed
     assert removed(result, "unseated", byzantine=True) == set(range(10)) - world.honest
     assert [fields["amount"] for fields in events(world, "Fined")] == [4 * 10**18]
@@ -92,7 +96,7 @@ def test_last_revealers_evade_validation_under_randao_but_not_under_pvss() -> No
     """Under RANDAO, three colluding peers choose among eight outputs by withholding their secrets."""
     bend = attack("bias_beacon", count=3)
     safe, weak = (
-        run_small(bend, f"beacon.scheme={scheme}", "protocol.steps=30", seed=2)[1]
+        run_small(SAMPLED, bend, f"beacon.scheme={scheme}", "protocol.steps=30", seed=2)[1]
         for scheme in ("pvss_ldei", "randao")
     )
     assert len(removed(safe, "banned", byzantine=True)) == 3
@@ -102,16 +106,20 @@ def test_last_revealers_evade_validation_under_randao_but_not_under_pvss() -> No
 @pytest.mark.slow
 def test_canaries_get_lazy_validators_banned_and_nobody_else() -> None:
     world, result = run_small(
-        attack("lazy_validator", count=2), "protocol.canary_permille=400", "protocol.steps=40"
+        SAMPLED, attack("lazy_validator", count=2), "protocol.canary_permille=400", "protocol.steps=40"
     )
     assert reasons(result) == {"did not look"}
     assert removed(result, "banned", byzantine=True) == set(range(10)) - world.honest
     assert not any(row["peer"] in world.honest for row in result.removals)
 
 
-def test_validators_and_voters_are_charged_the_time_of_each_recomputation() -> None:
+def test_validators_and_voters_are_charged_the_time_of_each_recomputation(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """That includes votes on a validator that may have missed a canary."""
-    world, result = run_small(attack("lazy_validator", count=2), "protocol.canary_permille=1000")
+    world = build_small(SAMPLED, attack("lazy_validator", count=2), "protocol.canary_permille=1000")
+    always_validate(monkeypatch, liars_of(world))
+    result = finish(world)
     assert "did not look" in reasons(result)
     looked = [fields["validator"] for fields in events(world, "Attested")]
     looked += [fields["judge"] for fields in events(world, "Voted")]
@@ -147,7 +155,7 @@ def test_challenging_a_canary_whose_seed_is_public_is_slashed_as_a_false_accusat
 @pytest.mark.slow
 def test_a_peer_that_withholds_evidence_is_ejected_and_cannot_withdraw_its_stake() -> None:
     private = ("learning.privacy.data=private", "protocol.steps=60")
-    world, result = run_small(attack("refuse_to_show", count=1), *private)
+    world, result = run_small(PENALISING, attack("refuse_to_show", count=1), *private)
     assert removed(result, "unseated", byzantine=True) == set(range(10)) - world.honest
     assert not any(row["peer"] in world.honest for row in result.removals)
     assert {fields["peer"] for fields in events(world, "Withdrawn")} == world.honest
@@ -176,25 +184,30 @@ STRETCHES = (
 @pytest.mark.slow
 @pytest.mark.parametrize("how", [(), STRETCHES])
 def test_poisoning_from_the_start_is_detected_with_public_data_but_not_with_private_data(
-    how: tuple[str, ...],
+    how: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from_the_start = "adversaries=[{name: label_flip, count: 2}]"
-    _, private = run_small(from_the_start, *SOON, "learning.privacy.data=private", *how)
+    world = build_small(from_the_start, *how)
+    always_check(monkeypatch, liars_of(world))
+    _, private = run_small(from_the_start, "learning.privacy.data=private", *how)
     assert private.removals == []
-    world, public = run_small(from_the_start, *SOON, *how)
-    assert removed(public, "banned", byzantine=True) == set(range(10)) - world.honest
+    assert removed(finish(world), "banned", byzantine=True) == liars_of(world)
 
 
-def test_poisoning_private_data_after_committing_to_them_is_detected() -> None:
-    world, result = run_small(attack("label_flip", count=2), *SOON, "learning.privacy.data=private")
+def test_poisoning_private_data_after_committing_to_them_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = build_small(attack("label_flip", count=2), "learning.privacy.data=private")
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     assert removed(result, "banned", byzantine=True) == set(range(10)) - world.honest
 
 
-def test_tolerant_arithmetic_bans_sign_flipping_and_no_honest_peer() -> None:
-    tolerant = (*SOON, "protocol.arithmetic.name=tolerant")
+def test_tolerant_arithmetic_bans_sign_flipping_and_no_honest_peer(monkeypatch: pytest.MonkeyPatch) -> None:
+    tolerant = ("protocol.arithmetic.name=tolerant",)
     honest = run_small(*tolerant)[1]
     assert honest.removals == []
-    world, result = run_small(attack("sign_flip", count=2), *tolerant)
+    world = build_small(attack("sign_flip", count=2), *tolerant)
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     assert removed(result, "banned", byzantine=True) == set(range(10)) - world.honest
 
 
@@ -254,7 +267,9 @@ def test_a_verified_gradient_is_not_accepted_for_another_peer_or_step() -> None:
 
 
 def test_leaving_does_not_save_an_attacker_once_an_honest_validator_is_sampled_for_it() -> None:
-    world, result = run_small(f"adversaries=[{{name: '{__name__}:Leaver', count: 2}}]", "protocol.steps=24")
+    world, result = run_small(
+        SAMPLED, f"adversaries=[{{name: '{__name__}:Leaver', count: 2}}]", "protocol.steps=24"
+    )
     liars = set(range(10)) - world.honest
     banned = removed(result, "banned", byzantine=True)
     kept = {fields["peer"] for fields in events(world, "Withdrawn") if fields["amount"] >= 32 * 10**18}
@@ -273,11 +288,12 @@ def test_the_honest_behaviour_starts_no_adversary_process() -> None:
     assert Message("X", 0, 0, None, 1, Traffic.CONTROL).size_bytes == 25
 
 
-def test_voters_on_a_lazy_validator_fetch_the_gradient_if_they_lack_it():
+def test_voters_on_a_lazy_validator_fetch_the_gradient_if_they_lack_it(monkeypatch):
     """Otherwise, they would find no canary, and slash the honest peer that has sent one."""
     devices = "protocol.arithmetic={name: tolerant, relative_error: 0.0001}"
     planting = ("protocol.canary_permille=500", "protocol.validators=3", "protocol.steps=14")
     world = build_small(devices, *planting, attack("lazy_validator", count=3))
+    always_validate(monkeypatch, liars_of(world))
 
     def lose_gradients(block):
         for event in block.events:

@@ -27,20 +27,21 @@ from simdfl.simulation.assembly.deadlines import sending_s
 from simdfl.simulation.setups.verified.chains import SHARE_BYTES, recovery_bytes
 from simdfl.simulation.setups.verified.deadlines import dealt_bytes, needs_of, spreading_s
 from tests.support.small_runs import (
-    ONE_VALIDATOR,
-    SAMPLING,
+    BARE,
+    NO_REPEATS,
+    PENALISING,
     enough,
     events,
     playing,
     removed,
-    rested,
+    sidelined,
     start,
     usual_world,
 )
 
 TEXT = """
 name: patient
-protocol: {verification: sampled, steps: 4, validators: 2}
+protocol: {steps: 4}
 peers: {count: 8}
 topology: {name: complete}
 beacon: {group: ideal}
@@ -58,8 +59,9 @@ def make(*changes: str) -> World:
 
 
 def harmed(result: RunResult) -> list[int]:
-    """Return the honest peers that were removed."""
-    return [row["peer"] for row in result.removals if not row["byzantine"]]
+    """Return the honest peers that were removed or suspended."""
+    removed_peers = [row["peer"] for row in result.removals if not row["byzantine"]]
+    return removed_peers + [row["peer"] for row in result.peers if row["rests"] and not row["byzantine"]]
 
 
 @pytest.mark.parametrize(
@@ -73,16 +75,20 @@ def harmed(result: RunResult) -> list[int]:
         "beacon={verification: on_chain, group: ideal, threshold_percent: 50}",
     ],
 )
-def test_default_deadlines_suffice_on_every_kind_of_chain(change: str) -> None:
+@pytest.mark.parametrize(
+    "policy", [(), pytest.param((PENALISING,), marks=pytest.mark.slow)], ids=["pause", "penalise"]
+)
+def test_default_deadlines_suffice_on_every_kind_of_chain(change: str, policy: tuple[str, ...]) -> None:
     """Deadlines that the user leaves unset are computed from the scenario.
 
     With them, an attacked job completes without harm to honest peers, and revealing and recovering secrets each
     get at least 40 blocks.
     """
-    world = make(LIARS, change)
+    world = make(LIARS, change, *policy)
     result = world.run()
     assert result.outcome == "completed"
     assert harmed(result) == []
+    assert not events(world, "Paused")
     assert world.chain is not None
     blocks = 0.999 * world.chain.profile.span_s(40)  # of which twenty are left when peers wait for others no more
     assert result.terms.reveal_s >= blocks
@@ -97,7 +103,10 @@ def test_a_job_with_blocks_of_50_ms_is_faster_than_with_blocks_of_a_second() -> 
 
 
 def test_default_deadlines_suffice_for_a_large_model() -> None:
-    result = make(LIARS, *LARGE, "protocol.steps=18", "seed=2").run()  # a validator meets the attacker
+    result = make(
+        LIARS,
+        *LARGE,
+    ).run()
     assert result.outcome == "completed"
     assert harmed(result) == []
     assert "banned" in {row["kind"] for row in result.removals}  # judges had the time to convict a liar
@@ -200,8 +209,8 @@ def test_all_gradients_are_included_with_the_shortest_deadlines_however_slow_fin
     world = make(change, *[f"contracts.{name}={seconds}" for name, seconds in enough(caught.value).items()])
     world.run()
     counted = [sum(mask.bit_count() for mask in fields["counted"]) for fields in events(world, "Counted")]
-    assert counted == [8, 6, 6, 6]  # two validate
-    assert not events(world, "Rests")
+    assert counted == [8] * 4
+    assert not sidelined(world)
 
 
 def test_a_dealing_deadline_too_short_for_on_chain_proofs_is_refused_with_one_that_suffices() -> None:
@@ -252,7 +261,7 @@ def test_default_deadlines_allow_for_large_evidence_and_uneven_devices(settings:
     assert result.outcome == "completed"
     assert not result.removals
     assert events(world, "Attested")
-    assert not events(world, "Rests")
+    assert not sidelined(world)
     assert not events(world, "Accused")
 
 
@@ -263,7 +272,7 @@ def test_the_dealing_deadline_covers_spreading_transcripts_over_slow_links() -> 
     many = ("peers.count=20", "beacon.threshold_percent=50", "protocol.steps=16")
     world = make(*narrow, *many)
     assert world.run().outcome == "completed"
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 SHARES = "contracts.contribution={percent: 50, every: 2, permutations: 2}"
@@ -309,11 +318,11 @@ def test_the_last_contributions_are_paid_if_the_first_peers_in_the_back_off_orde
 def test_the_shortest_allowed_reveal_deadline_covers_the_gradient_exchange_on_a_fast_chain() -> None:
     job = ("beacon.group=ideal", "protocol.steps=20", "chain.profile=arbitrum")
     with pytest.raises(UserError, match="reveal_s") as refused:
-        build(loads(SAMPLING, "x", (*job, "contracts.reveal_s=1")).scenario)
+        build(loads(BARE, "x", (*job, "contracts.reveal_s=1")).scenario)
     least = enough(refused.value)["reveal_s"]
-    world = build(loads(SAMPLING, "x", (*job, f"contracts.reveal_s={least}")).scenario)
+    world = build(loads(BARE, "x", (*job, f"contracts.reveal_s={least}")).scenario)
     world.run()
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 def test_a_valuation_that_takes_longer_than_its_payment_window_is_refused() -> None:
@@ -334,8 +343,8 @@ def test_no_update_is_skipped_when_some_honest_links_are_much_slower_than_others
 
 def test_the_recovery_deadline_covers_all_byzantine_secrets_on_a_slow_sidechain() -> None:
     """The rate limit makes each recovery transaction take several seconds."""
-    job = ("peers.count=48", "protocol.validators=2", "protocol.anchoring.policy=epoch")
-    world = build(load("home_dsl", [*ONE_VALIDATOR, *job]).scenario)
+    job = ("peers.count=48", "protocol.anchoring.policy=epoch")
+    world = build(load("home_dsl", [*job]).scenario)
     assert world.chain is not None
     assert world.job is not None
     call_s = 8.0 * 10_000 / world.chain.profile.calls_bps
@@ -362,12 +371,8 @@ class Finisher(Byzantine):
 @pytest.mark.slow
 def test_the_voting_period_covers_hashing_a_huge_recomputed_gradient() -> None:
     """With 100 billion parameters, that takes one core four minutes."""
-    job = ("peers.device=node_8xh100", "learning.nominal_parameters=100000000000", "protocol.validators=3")
-    for seed in range(20):  # until the lie is drawn
-        world = build(load("data_centre", [*ONE_VALIDATOR, *job, playing(Finisher)], seed=seed).scenario)
-        result = world.run()
-        if events(world, "Accused"):
-            break
+    job = ("peers.device=node_8xh100", "learning.nominal_parameters=100000000000")
+    result = build(load("data_centre", [*job, playing(Finisher)]).scenario).run()
     assert removed(result, "banned", byzantine=True)
 
 
@@ -389,9 +394,9 @@ def test_the_voting_period_covers_hashing_a_huge_recomputed_gradient() -> None:
     ids=["clipping", "hashing"],
 )
 def test_default_deadlines_allow_for_the_time_of_clipping_and_hashing(job: tuple[str, ...]) -> None:
-    world = build(load("data_centre", [*ONE_VALIDATOR, *job]).scenario)
+    world = build(load("data_centre", [*job]).scenario)
     world.run()
-    assert not rested(world)
+    assert not sidelined(world)
 
 
 class EarlyKeeper(Byzantine):
@@ -413,7 +418,9 @@ class EarlyKeeper(Byzantine):
 
 def test_a_withheld_secret_is_recovered_while_transcripts_congest_slow_links() -> None:
     narrow = ("peers.count=40", "network.uplink_mbps=0.06", "learning.model.name=logistic", "protocol.steps=31")
-    world = build(loads(SAMPLING, "x", ("beacon.group=ideal", *narrow, playing(EarlyKeeper)), seed=1).scenario)
+    world = build(
+        loads(BARE, "x", ("beacon.group=ideal", PENALISING, *narrow, playing(EarlyKeeper)), seed=1).scenario
+    )
     start(world)
     history = world.chain.history
     while history.open_step < 1 and not history.abort_reason:
@@ -452,12 +459,14 @@ def test_every_deadline_of_a_step_outlasts_the_spreading_of_transcripts() -> Non
     "membership", ["{count: 5, leave_step: 1}", "{count: 1, leave_step: 1}, {count: 4, join_step: 17}"]
 )
 def test_deadlines_allow_for_the_larger_transcript_volume_of_a_shrunken_group(membership: str) -> None:
-    """With fewer receivers, each transcript packs fewer secrets.
+    """With fewer receivers, each transcript packs fewer secrets; a job that pauses packs none.
 
     Latecomers that have not joined yet are absent too.
     """
-    job = ("peers.count=20", "protocol.validators=1", "contracts.assumed_byzantine=4", "protocol.steps=18")
-    world = make(*job, "beacon.epoch_outputs=6", "contracts.probation_steps=1", f"membership=[{membership}]")
+    job = ("peers.count=20", "contracts.assumed_byzantine=4", "protocol.steps=18")
+    world = make(
+        *job, PENALISING, "beacon.epoch_outputs=6", "contracts.probation_steps=1", f"membership=[{membership}]"
+    )
     sizes: dict[int, dict[int, int]] = defaultdict(dict)
     broadcast = world.network.broadcast
 
@@ -506,7 +515,7 @@ def test_proofs_on_chain_are_paced_to_keep_the_base_fee_low_and_still_arrive_in_
 
 def test_a_dealer_that_has_missed_an_epoch_pays_for_no_more_of_its_proofs() -> None:
     job = ("beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=14", "contracts={}")
-    world = make(*job)
+    world = make(*job, NO_REPEATS, PENALISING)
 
     def come_back(block: Any) -> None:
         if any(event.name == "StepOpened" for event in block.events):

@@ -6,7 +6,8 @@ import pytest
 
 from simdfl.protocols.verified.disputes.evidence import Evidence
 from tests.support.audited_run import audit_with_head, left_open
-from tests.support.small_runs import attack, run_small
+from tests.support.draws import always_validate
+from tests.support.small_runs import attack, build_small, finish, liars_of, run_small
 
 PRIVATE = "learning.privacy.data=private"
 
@@ -24,7 +25,9 @@ def test_the_reported_fraction_of_disclosed_data_counts_the_distinct_private_sam
         send(evidence, step, whom, what, content)
 
     monkeypatch.setattr(Evidence, "_send", tapped)
-    world, result = run_small(PRIVATE, *more)
+    world = build_small(PRIVATE, *more)
+    always_validate(monkeypatch, liars_of(world))
+    result = finish(world)
     sizes = [len(shard) for shard in world.training.partition]
     honest = [whom for (owner, _), whom in readers.items() if owner in world.honest]
     owned = sum(sizes[peer] for peer in world.honest)

@@ -18,16 +18,21 @@ from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
 from simdfl.simulation import World
 from tests.support.attackers import Mute, ask
+from tests.support.draws import always_check
 from tests.support.interference import delay_next_gradient
 from tests.support.small_runs import (
+    NO_GRACE,
+    PENALISING,
     build_small,
     events,
+    finish,
     liars_of,
     playing,
     reasons,
     removed,
     rested,
     run_small,
+    sidelined,
     weights_agree,
 )
 
@@ -156,7 +161,7 @@ class TwoRoots(Byzantine):
 def test_a_commitment_cannot_be_replaced_after_its_gradient_was_sent() -> None:
     """Attack: send poison, leave and rejoin, and commit to the valid gradient on probation in the same step."""
     more = ("contracts.probation_steps=1", "contracts.assumed_byzantine=2", "protocol.steps=5")
-    world, _ = run_small(playing(TwoRoots, 2), *more, seed=2)
+    world, _ = run_small(playing(TwoRoots, 2), *more)
     liar = min(set(range(10)) - world.honest)
     assert [fields["peer"] for fields in events(world, "Rejoined")] == [liar]
     for peer in world.honest:
@@ -202,7 +207,7 @@ class Favourer(Byzantine):
     "slow",
     [
         ("learning.nominal_parameters=1000000", "network.uplink_mbps=20", "network.downlink_mbps=20"),
-        ("learning.nominal_parameters=1500000", "contracts.reveal_s=190"),
+        ("learning.nominal_parameters=1500000", "contracts.reveal_s=190", NO_GRACE),
         ("chain.block_time_s=12", "contracts.deal_s=150"),
     ],
 )
@@ -213,7 +218,7 @@ def test_selectively_delivered_gradients_are_fetched_in_time(slow: tuple[str, ..
     for liar in set(range(20)) - set(world.honest):
         world.peers[liar].inbox.listen("WANT", lambda step, asker, request: None)
     assert len(world.run().steps) == 10
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 class Epicure(Favourer):
@@ -241,7 +246,7 @@ def test_asking_several_busy_peers_for_a_gradient_gets_nobody_suspended() -> Non
     for liar in set(range(20)) - set(world.honest):
         world.peers[liar].inbox.listen("WANT", lambda step, asker, request: None)
     world.run()
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 class Thrifty(Favourer):
@@ -266,7 +271,7 @@ def test_a_long_idle_requester_gains_no_lasting_priority() -> None:
     for liar in set(range(20)) - set(world.honest):
         world.peers[liar].inbox.listen("WANT", lambda step, asker, request: None)
     world.run()
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
 class LastMoment(Byzantine):
@@ -333,7 +338,7 @@ def test_gradients_sent_to_a_bare_quorum_at_the_last_moment_get_no_honest_peer_s
     usual = ("contracts.assumed_byzantine=null", "contracts.deal_s=null", "beacon.epoch_outputs=16")
     world, result = run_small(playing(LastMoment, 5), "peers.count=20", "protocol.steps=10", *usual, *more)
     assert result.completed
-    assert not {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} & world.honest
+    assert not sidelined(world) & world.honest
 
 
 def test_a_peer_that_waits_for_large_gradients_still_reveals_its_secret_in_time() -> None:
@@ -347,7 +352,7 @@ def test_a_peer_that_waits_for_large_gradients_still_reveals_its_secret_in_time(
     )
     lines = ("network.uplink_mbps=10000", "network.downlink_mbps=10000")
     large = ("learning.nominal_parameters=1000000000", "protocol.steps=2")
-    world = build_small(playing(Mute), "contracts.assumed_byzantine=2", *slow, *lines, *large)
+    world = build_small(PENALISING, playing(Mute), "contracts.assumed_byzantine=2", *slow, *lines, *large)
     [liar] = set(range(10)) - set(world.honest)
     world.peers[liar].inbox.listen("WANT", lambda step, asker, request: None)
     assert world.run().completed
@@ -377,7 +382,9 @@ class Censor(Mute):
 def test_peers_reveal_early_enough_to_survive_censorship_in_the_last_blocks() -> None:
     """Attackers make all wait for a gradient, and propose the blocks just before the deadline."""
     lines = ("network.uplink_mbps=8", "network.downlink_mbps=8", "learning.nominal_parameters=1000000")
-    world = build_small(playing(Censor, 2), "contracts.assumed_byzantine=2", *lines, "protocol.steps=2")
+    world = build_small(
+        PENALISING, playing(Censor, 2), "contracts.assumed_byzantine=2", *lines, "protocol.steps=2"
+    )
     for liar in set(range(10)) - set(world.honest):
         world.peers[liar].inbox.listen("WANT", lambda step, asker, request: None)
     let_a_liar_make_the_last_blocks(world, Phase.REVEAL)
@@ -386,7 +393,7 @@ def test_peers_reveal_early_enough_to_survive_censorship_in_the_last_blocks() ->
 
 def test_on_a_slow_chain_peers_reveal_early_enough_to_survive_four_censored_blocks() -> None:
     slow = ("chain.block_time_s=12", "contracts.deal_s=130", "protocol.steps=2")
-    world = build_small(playing(Censor, 2), "contracts.assumed_byzantine=2", *slow)
+    world = build_small(PENALISING, playing(Censor, 2), "contracts.assumed_byzantine=2", *slow)
     let_a_liar_make_the_last_blocks(world, Phase.REVEAL, last_s=50.0)
     assert not removed(world.run(), "unseated", byzantine=False)
 
@@ -407,10 +414,13 @@ class Hider(Byzantine):
         return function != "attest" or sender in self.coalition.members
 
 
-def test_a_validator_reports_missing_evidence_before_the_last_blocks_of_its_deadline() -> None:
+def test_a_validator_reports_missing_evidence_before_the_last_blocks_of_its_deadline(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Attack: make it wait for a very slow link, and censor its attestation in those blocks."""
     private = ("learning.privacy.data=private", "protocol.validators=4", "protocol.steps=6")
-    world = build_small(playing(Hider, 2), "contracts.assumed_byzantine=2", *private, seed=3)
+    world = build_small(PENALISING, playing(Hider, 2), "contracts.assumed_byzantine=2", *private)
+    always_check(monkeypatch, liars_of(world))
     up_bps = world.network.conditions.up_bps.copy()
     up_bps[sorted(set(range(10)) - set(world.honest))] = 1.0
     world.network.conditions = replace(world.network.conditions, up_bps=up_bps)
@@ -434,10 +444,14 @@ class Dawdler(Byzantine):
         return bool(2 * now_s > clock.began_s + clock.deadline_s)
 
 
-def test_a_validator_that_waits_for_private_samples_is_not_counted_as_late() -> None:
+def test_a_validator_that_waits_for_private_samples_is_not_counted_as_late(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Attack: disclose them only after half of the deadline."""
     private = ("learning.privacy.data=private", "protocol.validators=4", "protocol.steps=8")
-    world, _ = run_small(playing(Dawdler, 2), "contracts.assumed_byzantine=2", *private)
+    world = build_small(playing(Dawdler, 2), "contracts.assumed_byzantine=2", *private)
+    always_check(monkeypatch, liars_of(world))
+    finish(world)
     assert events(world, "Attested")
     late = [set(read_mask(rest["peers"])) for rest in events(world, "Rests") if rest["reason"] == "late"]
     assert not world.honest & set().union(*late)
@@ -463,17 +477,17 @@ def test_honest_gradients_delayed_by_less_than_half_of_the_deadline_are_included
     count: int, delay_s: float
 ) -> None:
     """Otherwise, an adversary that delays messages could select the batches."""
-    world = build_small("protocol.steps=4")
+    world = build_small(NO_GRACE, "protocol.steps=4")
     for maker in range(count):
         delay_next_gradient(world, maker, delay_s)
     result = world.run()
     assert read_mask(events(world, "Counted")[0]["counted"]) == list(range(10))
-    assert not rested(world)
+    assert not sidelined(world)
     assert weights_agree(world, result)
 
 
 def test_a_gradient_delayed_by_over_half_of_the_deadline_is_excluded_and_only_its_sender_suspended() -> None:
-    world = build_small("protocol.steps=4")
+    world = build_small(NO_GRACE, "protocol.steps=4")
     delay_next_gradient(world, 0, 46.0)
     assert not world.run().removals
     assert read_mask(events(world, "Counted")[0]["counted"]) == list(range(1, 10))

@@ -6,6 +6,7 @@ import gc
 import os
 import subprocess
 import sys
+from itertools import groupby
 
 import pytest
 
@@ -15,7 +16,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.simulation import RunResult, World
 from tests.support.conservation import check_conservation
-from tests.support.small_runs import attack, events, removed, run_small, weights_agree
+from tests.support.small_runs import UNCHECKED, attack, events, removed, run_small, weights_agree
 
 
 @pytest.fixture(scope="module")
@@ -29,16 +30,16 @@ def test_a_step_takes_two_blocks_and_nobody_is_removed(honest_run: tuple[World, 
     assert result.completed
     assert result.removals == []
     assert weights_agree(world, result)
-    phases = [fields["phase"] for fields in events(world, "Phase")]
+    # A grace announces its phase again, with the earlier deadline.
+    phases = [phase for phase, _ in groupby(fields["phase"] for fields in events(world, "Phase"))]
     assert phases == [Phase.DEAL, *[Phase.REVEAL, Phase.COMMIT] * 13, Phase.DONE]
     assert result.summary["step_s"] == pytest.approx(2 * 2.0, abs=1e-3)
 
 
 def test_every_gradient_travels_to_everybody_once(honest_run: tuple[World, RunResult]) -> None:
-    """Nine copies of 650 parameters of four bytes each, with headers; validators send none."""
+    """Nine copies of 650 parameters of four bytes each, with headers."""
     _, result = honest_run
-    senders_a_step = (10 + 11 * 8) / 12
-    assert result.summary["gradient_bytes"] == pytest.approx(9 * (4 * 650 + 24) * senders_a_step / 10)
+    assert result.summary["gradient_bytes"] == pytest.approx(9 * (4 * 650 + 24))
 
 
 def test_every_peer_withdraws_its_stake_plus_a_reward_for_every_step(
@@ -81,7 +82,12 @@ def test_peers_wait_for_finality_twice_a_step() -> None:
 
 def test_gradients_are_computed_while_a_step_becomes_final() -> None:
     """If computing takes longer than finality, only one of a step's two waits for finality adds to its time."""
-    slow = ("contracts.deal_s=90", "beacon.epoch_outputs=16", "peers.device=tests.support.small_runs:SLOW")
+    slow = (
+        *UNCHECKED,
+        "contracts.deal_s=90",
+        "beacon.epoch_outputs=16",
+        "peers.device=tests.support.small_runs:SLOW",
+    )
     at_once, later = (run_small(*slow, f"chain.finality_blocks={blocks}")[1] for blocks in (0, 5))
     assert at_once.summary["step_s"] > (2 + 5) * 2.0
     assert later.summary["step_s"] - at_once.summary["step_s"] == pytest.approx(5 * 2.0, abs=4.0)
@@ -113,10 +119,10 @@ def test_a_small_run_has_its_recorded_time_bytes_transactions_and_gas() -> None:
     assert result.simulated_s == pytest.approx(170.0526, abs=1e-3)
     assert result.summary["step_s"] == pytest.approx(4.0, abs=1e-4)
     assert {row["traffic"]: row["sent_bytes"] for row in result.traffic} == {
-        "gradient": 1_180_800,
+        "gradient": 1_416_960,
         "control": 0,
-        "beacon": 572_880,
-        "chain": 73_211,
+        "beacon": 1_753_360,
+        "chain": 73_531,
     }
     assert {row["function"]: row["calls"] for row in result.calls} == {
         "fund": 1,
@@ -124,30 +130,29 @@ def test_a_small_run_has_its_recorded_time_bytes_transactions_and_gas() -> None:
         "deal": 10,
         "confirm": 10,
         "advance": 1,
-        "commit": 58,
-        "attest": 12,
+        "commit": 70,
         "reveal": 70,
         "withdraw": 10,
     }
     gas = {
-        "register": 1_613_284,
-        "deal": 639_888,
+        "register": 1_611_966,
+        "deal": 639_960,
         "confirm": 574_530,
-        "commit": 4_210_636,
-        "attest": 759_772,
-        "reveal": 6_961_367,
+        "commit": 5_289_932,
+        "reveal": 6_672_831,
     }
     assert {row["function"]: row["gas"] for row in result.calls if row["function"] in gas} == {
         name: pytest.approx(used, rel=0.002) for name, used in gas.items()
     }
 
 
-def test_a_run_with_attackers_has_its_recorded_digest_of_chain_events() -> None:
+def test_a_run_with_attackers_has_its_recorded_digest_of_chain_events(monkeypatch: pytest.MonkeyPatch) -> None:
     """Any change of what happens on chain, or when, shows here. If it is meant, say so in the changelog.
 
     The digest is that of the random numbers of NumPy 2.4. It leaves out what depends on the
-    last bits of gradients: so it is the same on all processors.
+    last bits of gradients: so it is the same on all processors. It has draws of its own, too.
     """
+    monkeypatch.setattr("simdfl.scenario.manifest_settings.DRAWS_LABEL", "recorded draws")
     liars = "adversaries=[{name: sign_flip, count: 2, start_step: 2}, {name: withhold_reveal, count: 1}]"
     _, result = run_small("protocol.steps=10", "beacon.group=bls12_381", liars)
     told = [
@@ -156,9 +161,9 @@ def test_a_run_with_attackers_has_its_recorded_digest_of_chain_events() -> None:
         for event in block.events
         if event.name != "Refunded"
     ]
-    assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "4a8e5377ed52bfb7"
-    assert result.loss == pytest.approx(1.83473, rel=1e-4)
+    assert {"Banned", "Recovered", "ClosingPostponed"} <= {name for _, name, _ in told}
+    assert sha256(repr(told).encode()).hex()[:16] == "7945541c6b78094d"
+    assert result.loss == pytest.approx(1.73807, rel=1e-4)
 
 
 def test_peers_banned_on_the_sidechain_lose_their_stakes_on_the_base_chain() -> None:
@@ -176,7 +181,7 @@ def test_peers_banned_on_the_sidechain_lose_their_stakes_on_the_base_chain() -> 
 
 def test_long_runs_free_old_transcripts_and_records_of_included_transactions() -> None:
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=8")
-    world, _ = run_small(*channel, "protocol.steps=32")
+    world, _ = run_small(*channel, "protocol.steps=32", seed=32)  # no other world in memory has this run's name
     held = [thing for thing in gc.get_objects() if type(thing) is DealtEpoch and thing.run == world.job.terms.run]
     assert 0 < len(held) <= 3 * 10  # three of five epochs, of ten dealers
     assert len(world.chain._heard) <= len(world.chain.mempool)

@@ -21,7 +21,23 @@ from simdfl.protocols.verified.disputes.evidence import Evidence
 from simdfl.protocols.verified.disputes.stretches import Place, drawn_stretch, walk
 from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
 from simdfl.protocols.verified.peer import SeenPhase
-from tests.support.small_runs import SOON, attack, build_small, events, playing, removed, run_small, weights_agree
+from tests.support.draws import always_check, always_validate
+from tests.support.small_runs import (
+    PENALISING,
+    SAMPLED,
+    SOON,
+    UNCHECKED,
+    attack,
+    build_small,
+    events,
+    finish,
+    liars_of,
+    playing,
+    removed,
+    run_small,
+    sidelined,
+    weights_agree,
+)
 
 ROUNDS = (
     "protocol.steps=20",
@@ -54,7 +70,7 @@ def test_honest_peers_agree_and_learn_with_compressed_rounds_of_local_steps(comp
     ],
 )
 def test_attackers_on_rounds_of_local_steps_are_removed_and_nobody_else(names, steps):
-    world, result = run_small(*ROUNDS, f"protocol.steps={steps}", "protocol.validators=3", TOP_K, liars(*names))
+    world, result = run_small(*ROUNDS, f"protocol.steps={steps}", TOP_K, liars(*names))
     assert {row["peer"] for row in result.removals} == set(range(10)) - world.honest
     assert weights_agree(world, result)
 
@@ -71,7 +87,7 @@ def test_a_challenged_peer_votes_in_its_own_dispute_from_received_evidence(monke
             return left_out_before(evidence, step, whom)
 
     monkeypatch.setattr(Evidence, "left_out_before", without_own_notes)
-    _, result = run_small(*ROUNDS, "protocol.steps=6", TOP_K, liars("false_accusation"))
+    _, result = run_small(SAMPLED, *ROUNDS, "protocol.steps=6", TOP_K, liars("false_accusation"))
     assert own_cases
     assert [row["byzantine"] for row in result.removals] == [True]
 
@@ -85,28 +101,30 @@ SLOW_UPLINKS = (
 
 def test_validators_wait_for_evidence_as_long_as_a_slow_uplink_needs():
     """Otherwise, honest peers would be suspended and lose their rewards."""
-    world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, "protocol.steps=6")
+    world, _ = run_small(SAMPLED, *ROUNDS, TOP_K, *SLOW_UPLINKS, "protocol.steps=6")
     assert events(world, "Attested")
-    assert not events(world, "Rests")
+    assert not sidelined(world)
 
 
-def test_validators_do_not_miss_their_deadline_while_evidence_is_withheld():
+def test_validators_do_not_miss_their_deadline_while_evidence_is_withheld(monkeypatch):
     """They must report it as unavailable in time, since repeatedly missed deadlines lead to ejection."""
     hides = (attack("refuse_to_show", 2), "protocol.validators=4", "contracts.assumed_byzantine=2")
     shortest = ("contracts.commit_s=584", "network.host=ideal")
-    world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, *hides, *shortest, "protocol.steps=8")
+    world = build_small(SAMPLED, *ROUNDS, TOP_K, *SLOW_UPLINKS, *hides, *shortest, "protocol.steps=8")
+    always_check(monkeypatch, liars_of(world))
+    finish(world)
     rests = [fields for fields in events(world, "Rests") if world.honest.intersection(read_mask(fields["peers"]))]
     assert {fields["reason"] for fields in rests} == {"a gradient was not shown"}
 
 
 def test_a_validator_stops_waiting_for_evidence_while_it_still_has_time_to_recompute():
-    peer = build_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, "learning.nominal_flops=10_000_000_000").peers[0]
+    peer = build_small(SAMPLED, *ROUNDS, TOP_K, *SLOW_UPLINKS, "learning.nominal_flops=10_000_000_000").peers[0]
     peer.phase = SeenPhase(Phase.COMMIT, 1, float(peer.job.terms.commit_s))
     assert peer.checks._waits_until_s() + peer.gradient_s(peer.job.training.engine) <= peer.latest_s()
 
 
 def test_a_peer_keeps_its_last_residual_through_a_long_suspension():
-    peer = build_small(*ROUNDS, TOP_K).peers[0]
+    peer = build_small(SAMPLED, *ROUNDS, TOP_K).peers[0]
     for step in (1, 2):
         peer.history.roots[step][peer.index], peer.history.at_work[step] = bytes(32), [peer.index]
         peer.left_out[step] = LeftOut(b"", ())
@@ -115,26 +133,29 @@ def test_a_peer_keeps_its_last_residual_through_a_long_suspension():
 
 
 @pytest.mark.slow
-def test_canaries_convict_lazy_validators_under_error_feedback_too():
+def test_canaries_convict_lazy_validators_under_error_feedback_too(monkeypatch):
     lazy = attack("lazy_validator", 3)
-    _, result = run_small(*ROUNDS, "protocol.steps=17", TOP_K, "protocol.canary_permille=500", lazy)
+    world = build_small(SAMPLED, *ROUNDS, "protocol.steps=17", TOP_K, "protocol.canary_permille=500", lazy)
+    always_validate(monkeypatch, liars_of(world))
+    result = finish(world)
     assert removed(result, "banned", byzantine=True)
     assert not removed(result, "banned", byzantine=False)
 
 
 @pytest.mark.parametrize(
-    ("needed", "seed"),
+    "needed",
     [
-        ((*ROUNDS, TOP_K), 3),
-        (("protocol.canary_permille=600",), 7),
-        (("protocol.canary_permille=600", "beacon.scheme=commit_reveal"), 2),
+        (*ROUNDS, TOP_K),
+        ("protocol.canary_permille=1000",),
+        ("protocol.canary_permille=1000", "beacon.scheme=commit_reveal"),
     ],
     ids=["what an update left out", "the lot of a planted error", "the same where secrets are only hashed"],
 )
-def test_a_peer_that_is_offline_when_its_evidence_is_needed_is_ejected_but_keeps_its_stake(needed, seed):
-    away = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 400}}]"
+def test_a_peer_that_is_offline_when_its_evidence_is_needed_is_ejected_but_keeps_its_stake(needed, monkeypatch):
+    away = "faults=[{name: crash, peers: [0], start_step: 3, params: {return_after_s: 400}}]"
     job = ("protocol.steps=24", "protocol.validators=4", "contracts.assumed_byzantine=2")
-    world, result = run_small(*needed, *job, away, seed=seed)
+    always_check(monkeypatch, {0})
+    world, result = run_small(SAMPLED, *needed, *job, away)
     [adjourned] = events(world, "Adjourned")
     assert adjourned["case"] in {closed["case"] for closed in events(world, "Closed")}
     assert {row["kind"] for row in result.removals} == {"unseated"}
@@ -146,7 +167,7 @@ def test_a_peer_that_is_offline_when_its_evidence_is_needed_is_ejected_but_keeps
 @pytest.mark.slow
 def test_false_error_feedback_residuals_in_a_single_round_raise_the_final_loss_by_over_2_percent():
     def loss(*overrides):
-        return run_small(*ROUNDS, TOP_K, "protocol.validators=1", *overrides)[1].steps[-1]["loss"]
+        return run_small(*ROUNDS, TOP_K, *UNCHECKED, *overrides)[1].steps[-1]["loss"]
 
     once = "adversaries=[{name: false_remainder, count: 3, start_step: 3, stop_step: 4}]"
     assert loss(once) > 1.02 * loss()
@@ -156,6 +177,7 @@ def test_hashing_a_residual_is_charged_to_its_contributor_and_its_validator():
     def work_s(feedback):
         """Return the work that goes into an update, made or made again, and a device."""
         world, _ = run_small(
+            SAMPLED,
             *("protocol.steps=4", "learning.nominal_parameters=100_000_000", "network.bandwidth=unlimited"),
             *("learning.nominal_flops=1", "contracts.commit_s=900", "contracts.reveal_s=900"),
             f"learning.compression={{name: top_k, error_feedback: {feedback}}}",
@@ -193,9 +215,7 @@ def test_messages_are_hashed_in_parallel_with_one_per_core():
 def test_each_peer_is_charged_for_hashing_all_gradients():
     def hashing_s(parameters):
         """Return the time for the hashes of one step, without that for signatures."""
-        world, _ = run_small(
-            "protocol.steps=1", "protocol.validators=0", f"learning.nominal_parameters={parameters}"
-        )
+        world, _ = run_small("protocol.steps=1", f"learning.nominal_parameters={parameters}")
         return world.peers[0].counters.spent_s["hash"], world.peers[0]
 
     (large_s, peer), (small_s, _) = hashing_s(1_000_000), hashing_s(1)
@@ -205,7 +225,9 @@ def test_each_peer_is_charged_for_hashing_all_gradients():
 
 
 def test_each_peer_is_charged_for_dealing_and_for_verifying_all_transcripts_of_an_epoch():
-    world, _ = run_small("protocol.steps=4", "beacon.epoch_outputs=5")  # four outputs fit into one sharing
+    world, _ = run_small(
+        PENALISING, "protocol.steps=4", "beacon.epoch_outputs=5"
+    )  # four outputs fit into one sharing
     peer = world.peers[0]
     scheme, threshold = peer.job.scheme, peer.job.terms.threshold(10)
     each = scheme.deal_exponentiations(10, threshold) + 10 * scheme.verify_exponentiations(10, threshold)
@@ -265,20 +287,24 @@ def test_validation_of_one_segment_accepts_honest_rounds_and_detects_every_canar
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("stretches", "steps"), [(1, 14), (3, 18)])
-def test_attackers_on_local_steps_are_banned_in_tolerant_arithmetic(stretches, steps):
+def test_attackers_on_local_steps_are_banned_in_tolerant_arithmetic(stretches, steps, monkeypatch):
     """With three segments a validator repeats only one, so detection takes more steps."""
     both = liars("fewer_steps", "false_remainder")
     job = (*ROUNDS, *TOLERANT, *SOON, f"protocol.steps={steps}", by_stretches(stretches))
-    _, result = run_small(*job, both, seed=3)
+    world = build_small(*job, both)
+    always_check(monkeypatch, liars_of(world))
+    result = finish(world)
     assert len(removed(result, "banned", byzantine=True)) == 2
     assert not removed(result, "banned", byzantine=False)
 
 
 @pytest.mark.slow
-def test_canaries_convict_lazy_validators_of_local_steps_in_tolerant_arithmetic():
+def test_canaries_convict_lazy_validators_of_local_steps_in_tolerant_arithmetic(monkeypatch):
     lazy = attack("lazy_validator", 3)
     more = ("protocol.validators=3", "protocol.steps=14", "protocol.canary_permille=500")
-    _, result = run_small(*ROUNDS, *TOLERANT, by_stretches(1), lazy, *more)
+    world = build_small(*ROUNDS, *TOLERANT, by_stretches(1), lazy, *more)
+    always_validate(monkeypatch, liars_of(world))
+    result = finish(world)
     assert removed(result, "banned", byzantine=True)
     assert not removed(result, "banned", byzantine=False)
 
@@ -332,12 +358,13 @@ def without_places(gradient, left_out):
         (without_places, True, False),
     ],
 )
-def test_malformed_updates_and_residuals_harm_no_honest_peer(spoil, is_tolerant, is_taken):
+def test_malformed_updates_and_residuals_harm_no_honest_peer(spoil, is_tolerant, is_taken, monkeypatch):
     """The attacker commits to them and discloses them on request. Those of a wrong length must be rejected."""
     more = (*TOLERANT, by_stretches(3)) if is_tolerant else (TOP_K,)
     checks = ("protocol.steps=10", "protocol.validators=4", "contracts.assumed_byzantine=2")
     idle = "adversaries=[{name: withhold_vote, peers: [4], start_step: 99}]"  # its lie is below
-    world = build_small(*ROUNDS, *more, *checks, idle)
+    always_check(monkeypatch, {4})
+    world = build_small(SAMPLED, *ROUNDS, *more, *checks, idle)
     liar, run = world.peers[4], world.job.terms.run
     honest, spoiled = liar.choice.gradient, []
 

@@ -11,7 +11,7 @@ from simdfl.network import Message, Traffic
 from simdfl.network.tcp import FIRST_WINDOW
 from simdfl.simulation import World
 from tests.support.contract_state import state_digest
-from tests.support.small_runs import CHANNEL, attack, build_small, events, start
+from tests.support.small_runs import CHANNEL, PENALISING, attack, build_small, events, start
 
 LOCAL = "network.knowledge=local"
 BULK = "learning.nominal_parameters=300000"
@@ -34,7 +34,7 @@ def run_until(world: World, holds: Any) -> None:
     "liars",
     [
         (attack("sign_flip"), "learning.privacy={data: private}"),
-        (attack("withhold_reveal"), BULK),
+        (attack("withhold_reveal"), BULK, PENALISING),
         (attack("false_attestation"), "protocol.arithmetic.name=tolerant"),
     ],
 )

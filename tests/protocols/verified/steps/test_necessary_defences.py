@@ -12,18 +12,16 @@ from typing import Any
 import numpy as np
 import pytest
 
-from contracts_model import Finding
 from contracts_model.court import Court, Kind
 from contracts_model.draw import random_numbers
 from contracts_model.storage import members
 from simdfl.aggregation.same_bits import clip_with_shares
-from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified import job
-from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.exchange import Exchange
 from tests.protocols.verified.steps import test_byzantine_peers
-from tests.support.small_runs import SOON, events, playing, removed, run_small
+from tests.support.small_runs import NO_ROLLBACKS, calm_run, events, playing, removed, run_small
 
 JURORS = 3
 
@@ -75,7 +73,7 @@ def let_a_jury_decide(patch: pytest.MonkeyPatch) -> None:
 
 def liars_accuse_when_the_jury_suits_them() -> None:
     """Attack: accuse when one knows that the jury suits one."""
-    eleven = ("peers.count=11", "contracts.assumed_byzantine=4", "protocol.validators=1", "protocol.steps=24")
+    eleven = ("peers.count=11", "contracts.assumed_byzantine=4", "protocol.steps=24")
     world, result = run_small(*eleven, playing(JuryPicker, 4))
     assert not removed(result, "banned", byzantine=False)
     accusers = {case["accuser"] for case in events(world, "Accused")}
@@ -95,12 +93,12 @@ class Shifter(Byzantine):
 
 
 def compute_nothing_again(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(Checks, "_say", lambda checks, turn, suspect, found: Finding.NOT_GUILTY)
+    patch.setattr(Behaviour, "attests", lambda behaviour, turn, target, is_right: True)
 
 
 def accomplices_cover_a_small_shift() -> None:
     """Attack: shift the update a little, and have colluding peers say that it is right."""
-    world, result = run_small(*SOON, playing(Shifter, 2))
+    world, result = run_small(playing(Shifter, 2))
     assert removed(result, "banned", byzantine=True) == set(range(10)) - world.honest
 
 
@@ -119,7 +117,7 @@ def clip_nothing(patch: pytest.MonkeyPatch) -> None:
 
 def one_huge_message_ruins_the_model() -> None:
     """Attack: ruin the model with one huge message."""
-    (_, attacked), (_, honest) = run_small(playing(Giant, 3)), run_small()
+    (_, attacked), (_, honest) = run_small(playing(Giant, 3), NO_ROLLBACKS), calm_run()
     assert attacked.accuracy > honest.accuracy - 0.1
 
 

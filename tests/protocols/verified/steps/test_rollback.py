@@ -1,6 +1,7 @@
 """Jobs with ``protocol.rollback_steps``: a conviction leaves weights that only valid gradients have made."""
 
 from dataclasses import replace
+from functools import cache
 
 import pytest
 
@@ -10,13 +11,16 @@ from simdfl.results.metrics.overhead import Target, reached
 from simdfl.scenario import loads
 from simdfl.scenario.contract_terms import rollback_steps
 from tests.support.audited_run import audit_with_head
+from tests.support.draws import always_check
 from tests.support.plain_job import plain_weights
 from tests.support.small_runs import (
+    NO_ROLLBACKS,
     PARTITIONED,
     ROLLING_BACK,
+    SAMPLED,
     SMALL,
+    UNCHECKED,
     build_small,
-    calm_run,
     events,
     run_small,
     weights_agree,
@@ -25,6 +29,13 @@ from tests.support.small_runs import (
 ATTACK = "adversaries=[{name: sign_flip, peers: [9], start_step: 19, params: {scale: 5}}]"
 JOB = (*ROLLING_BACK, "protocol.steps=32", ATTACK)
 TOP_K = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}}"
+run_once = cache(run_small)
+"""With this file's draws."""
+
+
+@pytest.fixture(autouse=True)
+def attackers_are_validated(monkeypatch):
+    always_check(monkeypatch, {8, 9})
 
 
 @pytest.mark.parametrize("more", [(), (PARTITIONED,), ("contracts.absence=pause",), ("network.knowledge=local",)])
@@ -33,7 +44,7 @@ def test_after_a_rollback_the_weights_match_a_numpy_reference_that_skips_the_und
 
     The summary and the audit must report those steps, and find no harm left in the weights.
     """
-    world, result = calm_run(*JOB, *more)
+    world, result = run_once(*JOB, *more)
     [ban] = result.removals
     surviving = [*range(9), *range(ban["step"] + 1, 32)]
     assert result.params == pytest.approx(plain_weights(world, surviving), abs=1e-5)
@@ -65,13 +76,13 @@ def test_withholding_evidence_in_a_dispute_causes_one_rollback_although_nobody_i
 
 
 def test_enabling_rollbacks_changes_neither_step_times_nor_weights_of_a_job_without_attackers():
-    runs = (run_small("protocol.steps=20", *key)[1] for key in ((), ("protocol.rollback_steps=9",)))
+    runs = (run_small(SAMPLED, "protocol.steps=20", *key)[1] for key in ((), ("protocol.rollback_steps=9",)))
     without, with_key = ([(row["finished_s"], row["state"]) for row in run.steps] for run in runs)
     assert without == with_key
 
 
 def test_a_target_loss_no_longer_counts_as_reached_once_a_rollback_undoes_the_steps_that_reached_it():
-    _, result = calm_run(*JOB)
+    _, result = run_once(*JOB)
     [rollback] = [row for row in result.steps if row["rolled_back_to"] is not None]
     target = Target("loss", result.steps[16]["loss"])
     assert reached(result.steps[:17], target) is not None
@@ -103,7 +114,7 @@ def test_a_peer_that_was_offline_during_a_rollback_syncs_its_state_and_takes_par
 
 def test_state_sync_is_accepted_only_if_the_current_state_and_both_rollback_checkpoints_match_the_chain():
     """A response is rejected if it replaces any of the three, omits the checkpoints, or claims a false digest."""
-    world, _ = calm_run(*ROLLING_BACK, "protocol.steps=20")
+    world, _ = run_once(*ROLLING_BACK, "protocol.steps=20")
     peer = world.peers[0]
     record = peer.records[19]
     states = record.state, record.saved[9], record.saved[18]
@@ -120,7 +131,9 @@ def test_rollback_steps_auto_is_the_fewest_steps_in_which_an_attacker_is_caught_
     """The attacker contributes in 11 of 13 steps, is sampled with probability 2/11, and 9 of its 12 possible
     validators are honest. That gives 38 steps.
     """
-    world = build_small("protocol.rollback_steps=auto", "peers.count=13", "contracts.assumed_byzantine=4")
+    world = build_small(
+        SAMPLED, "protocol.rollback_steps=auto", "peers.count=13", "contracts.assumed_byzantine=4"
+    )
     escape = 1 - 11 / 13 * 2 / 11 * 9 / 12
     assert escape**38 < 0.01 < escape**37
     assert world.job.terms.rollback_steps == 38
@@ -137,19 +150,21 @@ def test_auto_counts_the_checkers():
 
 def test_rollback_steps_within_the_dispute_window_of_eight_steps_is_refused():
     with pytest.raises(UserError, match=r"protocol\.rollback_steps"):
-        build_small("protocol.rollback_steps=8")
+        build_small(SAMPLED, "protocol.rollback_steps=8")
 
 
 def test_rollback_steps_is_refused_where_nobody_is_convicted():
     with pytest.raises(UserError, match=r"protocol\.rollback_steps: nobody is convicted"):
-        build_small("protocol.rollback_steps=auto", "protocol.validators=0")
+        build_small("protocol.rollback_steps=auto", *UNCHECKED)
 
 
-@pytest.mark.parametrize("protocol", ["verified", "btard"])
-def test_without_rollbacks_the_summary_reports_that_a_convicted_attacker_has_affected_the_final_weights(protocol):
-    _, result = run_small(
-        f"protocol.name={protocol}", "protocol.validators=3", ATTACK.replace("19", "0"), "protocol.steps=12"
-    )
+@pytest.mark.parametrize(
+    ("protocol", "settings"), [("verified", (NO_ROLLBACKS,)), ("btard", ("protocol.validators=3",))]
+)
+def test_without_rollbacks_the_summary_reports_that_a_convicted_attacker_has_affected_the_final_weights(
+    protocol, settings
+):
+    _, result = run_small(f"protocol.name={protocol}", *settings, ATTACK.replace("19", "0"), "protocol.steps=12")
     assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (None, "final")
 
 
@@ -158,7 +173,7 @@ def test_rollback_steps_auto_uses_the_number_of_validators_that_the_contracts_ac
 
     Catching that attacker with 99 % then takes 121 steps.
     """
-    settings = build_small("protocol.rollback_steps=auto").scenario
+    settings = build_small(SAMPLED, "protocol.rollback_steps=auto").scenario
     escape = 1 - 1 / 16 * 9 / 15
     assert escape**121 < 0.01 < escape**120
     assert rollback_steps(settings, [16], 7) == 121
@@ -173,7 +188,7 @@ def test_a_negative_or_non_integer_rollback_steps_is_refused_with_an_error_that_
 def test_a_job_too_short_for_any_rollback_checkpoint_to_become_final_gets_a_notice():
     """With `rollback_steps=9`, a job of 8 steps gets the notice, and one of 20 steps does not."""
     for steps, is_short in ((8, True), (20, False)):
-        world, _ = calm_run(*ROLLING_BACK, f"protocol.steps={steps}")
+        world, _ = run_once(*ROLLING_BACK, f"protocol.steps={steps}")
         assert any("settled" in notice for notice in world.notices) == is_short
 
 

@@ -17,11 +17,22 @@ from simdfl.crypto.beacon import BeaconScheme
 from simdfl.crypto.signatures import Keypair, recover
 from simdfl.learning.owed import Batches
 from simdfl.learning.poison import Relabel
+from simdfl.learning.sampling import batch_seed
 from simdfl.network import Traffic
 from simdfl.protocols.verified.job import Job, StepRecord
 from simdfl.support.memo import Memo
 from simdfl.support.store import Nothing
-from tests.support.small_runs import DEVICES_DIFFER, PARTITIONED, SOON, STRETCHES, attack, build_small, run_small
+from tests.support.small_runs import (
+    DEVICES_DIFFER,
+    NO_REPEATS,
+    PARTITIONED,
+    PENALISING,
+    SOON,
+    STRETCHES,
+    attack,
+    build_small,
+    run_small,
+)
 
 SPARSE = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}, error_feedback: 0.9}"
 CONTRIBUTIONS = "contracts.contribution={percent: 50, every: 2, permutations: 2, records: 32}"
@@ -63,7 +74,7 @@ def state_after(job: Job, moved: float) -> Any:
 
 def direction(job: Job, number: int) -> np.ndarray:
     """Return one of many gradients."""
-    return job.training.gradient(job.training.genesis, bytes([number]) * 32)
+    return job.training.gradient(job.training.genesis, batch_seed(bytes([number]) * 32, 0, 0))
 
 
 # ---- gradients and weights
@@ -208,11 +219,12 @@ def test_the_cache_of_the_back_off_order_is_keyed_by_every_input() -> None:
 @pytest.mark.parametrize(
     "settings",
     [
+        (attack("sign_flip", 2), SPARSE),
         (*SOON, attack("sign_flip", 2), SPARSE, "protocol.canary_permille=200"),
-        (attack("withhold_reveal", 2), CONTRIBUTIONS),
+        (attack("withhold_reveal", 2), CONTRIBUTIONS, PENALISING),
         (attack("invalid_dealing", 2), "beacon.verification=on_chain", "contracts.deal_s=90", "protocol.steps=3"),
     ],
-    ids=["lies", "kept secrets", "wrong dealings"],
+    ids=["lies", "canaries", "kept secrets", "wrong dealings"],
 )
 def test_a_run_is_identical_with_its_caches_disabled(
     settings: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
@@ -248,7 +260,7 @@ def test_a_poison_with_an_empty_repr_does_not_share_a_cache_entry_with_the_hones
     ids=str,
 )
 def test_gradients_that_are_hashed_side_by_side_give_the_same_run(monkeypatch, changes, is_bound_ahead):
-    changes = (*changes, "protocol.steps=4", "adversaries=[{name: sign_flip, count: 2}]")
+    changes = (*changes, NO_REPEATS, "protocol.steps=4", "adversaries=[{name: sign_flip, count: 2}]")
     _, alone = run_small(*changes)
     monkeypatch.setattr("simdfl.support.side_by_side.THREAD_BYTES", 1)
     monkeypatch.setattr("simdfl.support.side_by_side.own_cores", lambda: 3)

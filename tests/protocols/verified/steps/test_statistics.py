@@ -14,6 +14,7 @@ from contracts_model.draw import draw_validators
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from simdfl.testing import assert_rate
+from tests.support.small_runs import SAMPLED
 
 SCENARIOS = Path(__file__).parents[4] / "scenarios"
 N, B = 16, 7
@@ -54,7 +55,7 @@ def mean_last_ban(validators: int, runs: int) -> tuple[float, float]:
     """Return the mean number of attacked steps until the last ban took effect, and its standard error."""
     text = f"""
 name: bans
-protocol: {{verification: sampled, steps: 260, validators: {validators}}}
+protocol: {{steps: 260, validators: {validators}}}
 peers: {{count: {N}}}
 adversaries: [{{name: label_flip, count: {B}}}]
 topology: {{name: random_regular, params: {{degree: 4}}}}
@@ -64,7 +65,7 @@ output: {{audit: false}}
 """
     times = []
     for seed in range(runs):
-        world = build(loads(text, "bans", seed=seed).scenario)
+        world = build(loads(text, "bans", [SAMPLED], seed=seed).scenario)
         world.env.process(stop_when_clean(world))
         result = world.run()
         bans = {row["peer"]: row["step"] for row in result.removals}

@@ -95,3 +95,18 @@ def test_with_overlap_a_batch_follows_from_the_output_of_the_step_before(overlap
     learner = world_of({"protocol.name": "all_reduce", "protocol.overlap": overlap}).training.learner
     found = [learner.batches(lambda step: bytes([step]), step) for step in range(4)]
     assert found == [Batches(step, bytes([seeding])) for step, seeding in enumerate(seeding_steps)]
+
+
+@pytest.mark.extended
+def test_a_peer_discloses_the_private_samples_on_which_it_has_trained(other_batches, monkeypatch):
+    world = world_of(CHEAP | {"learning.privacy.data": "private"})
+    open_batch, disclosed = world.training.open_batch, set()
+
+    def noted_opening(peer, seed):
+        disclosed.add(seed)
+        return open_batch(peer, seed)
+
+    monkeypatch.setattr(world.training, "open_batch", noted_opening)
+    world.run()
+    assert disclosed
+    assert disclosed <= other_batches

@@ -1,7 +1,7 @@
 """Training protocols; each reads like its paper's algorithm. ``node`` is the base of a user's own.
 
-It may import ``aggregation``, ``chain``, ``crypto``, ``kernel``, ``learning``, ``network``, ``peers`` and the
-bottom layer.
+It may import ``aggregation``, ``chain``, ``crypto``, ``kernel``, ``learning``, ``network``, ``peers``,
+``scenario`` and the bottom layer.
 """
 
 from simdfl.plugins.protocols import SHIPPED

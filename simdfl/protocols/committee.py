@@ -2,16 +2,14 @@
 
 from collections.abc import Mapping
 from math import ceil, copysign, inf, isfinite, log1p
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 import numpy as np
 
 from contracts_model.committee import MOST_PEERS, PASS, CommitteeContract, peers_in
 from simdfl.errors import UserError
 from simdfl.protocols.node import Node, Update, Wait
-
-if TYPE_CHECKING:
-    from simdfl.scenario import Scenario
+from simdfl.scenario import Scenario
 
 CONTRACT = "committee"
 WORST, NEUTRAL, BEST = 1, 128, 255

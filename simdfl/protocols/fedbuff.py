@@ -1,7 +1,6 @@
 """FedBuff, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -9,9 +8,7 @@ from simdfl.errors import UserError
 from simdfl.plugins.protocols import with_traits_of
 from simdfl.plugins.registry import is_own
 from simdfl.protocols.node import Node, Wait
-
-if TYPE_CHECKING:
-    from simdfl.scenario import Scenario
+from simdfl.scenario import Scenario
 
 USUAL_BUFFER = 10
 LEAST_BUFFER = 3

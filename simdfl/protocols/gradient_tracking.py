@@ -1,13 +1,9 @@
 """Gradient tracking, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
-from typing import TYPE_CHECKING
-
 import numpy as np
 
 from simdfl.protocols.node import Exact, Node, Wait, Weights
-
-if TYPE_CHECKING:
-    from simdfl.scenario import Scenario
+from simdfl.scenario import Scenario
 
 
 class GradientTracking(Node):

@@ -1,14 +1,12 @@
 """SCAFFOLD, written on the public interface of :class:`~simdfl.protocols.node.Node` alone."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
 from simdfl.plugins.protocols import with_traits_of
 from simdfl.protocols.node import Exact, Node, Update, Wait
-
-if TYPE_CHECKING:
-    from simdfl.scenario import Scenario
+from simdfl.scenario import Scenario
 
 
 @with_traits_of("scaffold")

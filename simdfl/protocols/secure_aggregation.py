@@ -7,7 +7,7 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
@@ -16,9 +16,7 @@ from simdfl.errors import UserError
 from simdfl.learning.devices import DeviceProfile
 from simdfl.plugins.protocols import with_traits_of
 from simdfl.protocols.node import Exact, Node, Wait
-
-if TYPE_CHECKING:
-    from simdfl.scenario import Scenario
+from simdfl.scenario import Scenario
 
 SMALLEST_BUCKET = 3
 """Of two clients, each could subtract its own input from the sum."""

@@ -6,7 +6,7 @@ A misuse raises a ValueError, which the user is shown with the line of their own
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, ClassVar, get_args
+from typing import Any, ClassVar, get_args
 
 import numpy as np
 
@@ -19,9 +19,7 @@ from simdfl.protocols.node.attached import Readable, Wait, amount, one_of
 from simdfl.protocols.node.chain_calls import ChainCalls
 from simdfl.protocols.node.sample_calls import SampleCalls
 from simdfl.protocols.node.validation_calls import ValidationCalls
-
-if TYPE_CHECKING:
-    from simdfl.scenario import Scenario
+from simdfl.scenario import Scenario
 
 
 def acts_as_owner(kind: type[Node]) -> bool:

@@ -23,6 +23,7 @@ from simdfl.scenario.conflicts import (
 from simdfl.scenario.fields import Section, default_of
 from simdfl.scenario.job_settings import JobSettings
 from simdfl.scenario.marks import DERIVED, marked
+from simdfl.scenario.sections import Learning
 
 GRACE_PERCENT = 25
 VALIDATORS = 2
@@ -71,12 +72,18 @@ def _takes_replays(job: JobSettings) -> bool:
         return False
     if _is_stated(job, CHECKERS.key) and obstacle(CHECKERS, job):
         return True  # only replays let these checkers work; if something prevents them, the refusal names it
-    rounds = job.learning.local_steps
-    restarts_each_round = rounds is not None and rounds.moments != "auto"
-    if restarts_each_round and not job.learning.compression.feedback:
+    if _restarts_each_round(job.learning) and not job.learning.compression.feedback:
         return False
     # Whether a stated number of checkers suffices is known only once the job is deployed.
     return trial.protocol.checks == "all" and obstacle(REPLAYS, trial) is None
+
+
+def _restarts_each_round(learning: Learning) -> bool:
+    """Return whether the local optimiser is told to drop its moments; only adamw can be rescaled."""
+    rounds = learning.local_steps
+    if rounds is None:
+        return False
+    return rounds.moments == "reset" or (rounds.moments == "rescaled" and rounds.optimiser.name == "adamw")
 
 
 def _offer_if_possible(job: JobSettings, mechanism: Mechanism, value: Any) -> None:

@@ -4,6 +4,7 @@ import pytest
 
 from simdfl.errors import UserError
 from simdfl.scenario import Scenario, loads, scenario_digest, show
+from simdfl.scenario.from_python import load_given
 from simdfl.scenario.inert_keys import inert_notices
 from simdfl.scenario.load import published
 from simdfl.scenario.twin import unverified_twin
@@ -168,3 +169,10 @@ def test_a_derived_section_is_derived_anew_in_another_scenario():
         name="x", protocol=bare.protocol, contracts=bare.contracts, learning={"privacy": {"data": "private"}}
     )
     assert values(private) == VALIDATED
+
+
+@pytest.mark.parametrize(("optimiser", "replay_steps"), [("adam", 8), ("adamw", 0)])
+def test_rescaling_keeps_replays_away_only_where_it_has_an_effect(optimiser, replay_steps):
+    rounds = {"count": 4, "optimiser": optimiser, "moments": "rescaled"}
+    job = load_given({"learning.local_steps": rounds}, {}, None, ()).scenario
+    assert job.protocol.replay_steps == replay_steps

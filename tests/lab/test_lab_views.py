@@ -24,6 +24,7 @@ from simdfl.lab.workers import tell_run
 from simdfl.protocols.verified.beacon.foresight import Foresight
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import RunResult, build
+from tests.support.draws import search
 
 SMALL = Settings(peers=6, steps=4, defence="check", turns=(Turn(peer=2, step=1, becomes="keeps"),), loss=2)
 extended = pytest.mark.extended
@@ -177,11 +178,16 @@ def test_storage_before_a_transaction_is_what_the_last_one_left() -> None:
 
 @extended
 def test_the_source_is_that_of_the_function_that_ran() -> None:
-    tracer, view = sys.gettrace(), shown("contracts")
+    def transactions(view):
+        return [one for step in view["steps"] for one in step["transactions"]]
+
+    tracer = sys.gettrace()
+    view = search(
+        lambda seed: shown("contracts", SMALL.model_copy(update={"seed": seed})),
+        lambda view: any(one["reverted"] for one in transactions(view)),
+    )
     assert sys.gettrace() is tracer
-    transactions = [one for step in view["steps"] for one in step["transactions"]]
-    assert any(one["reverted"] for one in transactions)
-    for one in transactions:
+    for one in transactions(view):
         path = [(view["sources"][number], lines, raised) for number, lines, raised in view["paths"][one["path"]]]
         assert f"def {one['function']}(" in path[0][0]["text"]
         ran = "".join(

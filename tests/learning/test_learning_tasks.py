@@ -25,7 +25,7 @@ X = np.random.default_rng(0).normal(size=(80, 3)).astype(np.float32)
 REAL = X @ np.array([[1.0, 0.5], [-2.0, 0.0], [0.0, 1.5]], np.float32)
 SMALL = {
     "name": "task",
-    "protocol": {"verification": "sampled", "steps": 6, "validators": 1, "clip_radius": 10},
+    "protocol": {"steps": 6, "clip_radius": 10},
     "peers": {"count": 5},
     "topology": {"name": "complete"},
     "beacon": {"group": "ideal"},

@@ -1,4 +1,4 @@
-"""A small verified run and its folder, for tests: ten peers, ideal group, three baselines."""
+"""A small bare job and its folder, for tests: ten peers, ideal group, three baselines."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from simdfl.simulation import RunResult, build
 TEXT = """
 name: small
 seed: 4
-protocol: {steps: 6, verification: sampled}
+protocol: {steps: 6}
 peers: {count: 10}
 topology: {name: random_regular, params: {degree: 4}}
 beacon: {group: ideal, epoch_outputs: 24}
@@ -30,9 +30,9 @@ baselines:
 WALL_S = 1.25
 
 
-def run_all() -> tuple[Loaded, dict[str, RunResult]]:
+def run_all(*changes: str) -> tuple[Loaded, dict[str, RunResult]]:
     """Run the scenario and its baselines afresh."""
-    loaded = loads(TEXT, "small")
+    loaded = loads(TEXT, "small", changes)
     scenarios = {"main": loaded.scenario, **loaded.baselines}
     return loaded, {name: build(scenario).run() for name, scenario in scenarios.items()}
 
@@ -41,6 +41,11 @@ def run_all() -> tuple[Loaded, dict[str, RunResult]]:
 def small_run() -> tuple[Loaded, dict[str, RunResult]]:
     """Return the scenario with its results, run once for all tests of a process."""
     return run_all()
+
+
+def last_step() -> int:
+    """Return the number of the main run's last step; it repeats those that its attackers have spoiled."""
+    return small_run()[1]["main"].steps[-1]["step"]
 
 
 def small_tables(wall_s: float = WALL_S) -> RunTables:

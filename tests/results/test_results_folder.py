@@ -18,7 +18,7 @@ from simdfl.results.folder import check_target, default_folder, write_run
 from simdfl.results.metrics.columns import RUN_COLUMNS, TABLES
 from simdfl.results.storage.collecting import collect, run_identity
 from simdfl.scenario import load
-from tests.results.recorded_run import WALL_S, run_all, small_run, write_small
+from tests.results.recorded_run import WALL_S, last_step, run_all, small_run, write_small
 
 FILES = {
     "scenario.yaml",
@@ -30,6 +30,7 @@ FILES = {
     "trace.txt",
     "provenance.json",
     *("deployment.json", "aggregates.f32", "exceptions.bin", "remainders.bin", "optimiser.bin"),
+    *("settled.npy", "settled_optimiser.bin"),
     *(f"{name}.parquet" for name in TABLES),
 }
 
@@ -69,7 +70,8 @@ def test_tables_hold_every_run(run_folder: Path) -> None:
         assert set(frame["run"]) == set(results)
         assert set(frame["seed"]) == {4}
     steps = pd.read_parquet(run_folder / "steps.parquet")
-    assert steps.groupby("run")["step"].agg(list).map(lambda found: found == list(range(6))).all()
+    numbers = steps.groupby("run")["step"].agg(list).to_dict()
+    assert numbers == {run: list(range(6)) for run in results} | {"main": list(range(last_step() + 1))}
     peers = pd.read_parquet(run_folder / "peers.parquet")
     assert peers.groupby("run")["byzantine"].sum().to_dict() == {
         "main": 3,

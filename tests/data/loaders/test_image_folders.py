@@ -251,7 +251,7 @@ def test_a_run_on_a_folder_is_audited_and_repeated_without_the_folder(tmp_path):
     scenario = {
         "peers.count": 4,
         "topology": "complete",
-        "protocol": {"verification": "sampled", "steps": 2, "validators": 1},
+        "protocol": {"steps": 2},
         "beacon.group": "ideal",
         "learning": {"dataset": root, "model": "logistic", "batch_size": 2},
     }

@@ -47,7 +47,7 @@ def linear(input_shape, n_classes):
 """
 SMALL = {
     "name": "own",
-    "protocol": {"verification": "sampled", "steps": 3, "validators": 1},
+    "protocol": {"steps": 3},
     "peers": {"count": 5},
     "topology": {"name": "complete"},
     "beacon": {"group": "ideal"},

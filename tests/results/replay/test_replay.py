@@ -37,10 +37,11 @@ from simdfl.results.replay.sentences import sentence, written
 from simdfl.results.replay.story import SETUP, Step
 from simdfl.results.replay.words import PHASES as WORDS
 from simdfl.results.storage.publication import write_lines
-from simdfl.scenario import load
-from simdfl.simulation import build
+from simdfl.scenario import load, loads
+from simdfl.simulation import World, build
 from simdfl.units import ETHER
-from tests.results.recorded_run import small_run, write_small
+from tests.results.recorded_run import TEXT, last_step, small_run, write_small
+from tests.support.draws import search
 
 PHASES = ["compute", "commit", "exchange", "beacon", "update"]
 
@@ -91,10 +92,31 @@ def test_every_function_of_the_job_s_contracts_has_its_phase() -> None:
     assert functions == set(PHASE_OF_CALL)
 
 
+@pytest.fixture(scope="module")
+def validated_world() -> World:
+    """Return the same job with validators alone, after a run with the first seed with which they convict."""
+
+    def run(seed: int) -> World:
+        world = build(loads(TEXT, "small", ["protocol.verification=sampled"], seed=seed).scenario)
+        world.run()
+        return world
+
+    return search(run, lambda world: any(step.removals for step in chronicle_of(world).steps[:-2]))
+
+
+@pytest.fixture(scope="module")
+def validated(validated_world: World) -> Chronicle:
+    return chronicle_of(validated_world)
+
+
+def chronicle_of(world: World) -> Chronicle:
+    return tell(world.job.terms, told_blocks(world.chain.blocks, world.job.terms.members))
+
+
 def test_every_step_goes_through_the_protocol_s_phases(chronicle: Chronicle) -> None:
     setup, *steps, closing = chronicle.steps
     assert phases_of(setup) == ["register", "deal", "beacon"]
-    assert [step.number for step in steps] == [0, 1, 2, 3, 4, 5]
+    assert [step.number for step in steps] == list(range(last_step() + 1))
     assert any(step.cases for step in steps)
     for step in steps:
         phases = phases_of(step)
@@ -103,11 +125,15 @@ def test_every_step_goes_through_the_protocol_s_phases(chronicle: Chronicle) -> 
     assert [phase for phase in phases_of(closing) if phase != "court"] == ["compute", "commit", "end"]
 
 
-def test_validators_are_those_that_the_beacon_draws(chronicle: Chronicle) -> None:
+def test_validators_are_those_that_the_beacon_draws(validated: Chronicle, validated_world: World) -> None:
     """Drawn again here, from the output that ends a step and the peers that contributed to it."""
-    for before, step in pairwise(chronicle.steps[1:]):
+    is_anybody_out = False
+    for before, step in pairwise(validated.steps[1:]):
         assert step.beginning == before.output
-        draws = draw_validators(bytes.fromhex(before.output), step.roster, before.contributors, before.number, 2)
+        is_anybody_out |= bool(before.removals)
+        count = len(step.pairs) if is_anybody_out else 2  # fewer peers can spare fewer validators
+        at_work = validated_world.chain.history.at_work[step.number]  # also who is banned as the step opens
+        draws = draw_validators(bytes.fromhex(before.output), at_work, before.contributors, before.number, count)
         assert step.pairs == [(draw.validator, draw.suspect) for draw in draws]
         validators = {validator for validator, _ in step.pairs}
         banned = {removal.peer for removal in before.removals + step.removals}
@@ -145,9 +171,9 @@ def test_scenes_follow_the_chain(chronicle: Chronicle) -> None:
     assert stand <= len(small_run()[1]["main"].blocks)
 
 
-def test_the_sentences_have_the_values_of_the_run(chronicle: Chronicle) -> None:
-    before, step = next(pair for pair in pairwise(chronicle.steps[1:]) if pair[0].removals)
-    text = {phase: sentence(phase, before, chronicle.terms) for phase in phases_of(before)}
+def test_the_sentences_have_the_values_of_the_run(validated: Chronicle) -> None:
+    before, step = next(pair for pair in pairwise(validated.steps[1:]) if pair[0].removals)
+    text = {phase: sentence(phase, before, validated.terms) for phase in phases_of(before)}
     assert f"= {before.beginning[:8]}" in text["compute"]
     for removal in before.removals:
         liar, reporter = removal.peer, removal.reporter
@@ -314,7 +340,7 @@ def test_the_page_shows_the_steps_asked_for(folder: Path, tmp_path: Path) -> Non
     page = tmp_path / "part.html"
     assert main(["replay", str(folder), "--steps", "2:3", "--out", str(page)]) == 0
     whole, part = page_data(folder / "replay.html"), page_data(page)
-    assert [step["number"] for step in whole["steps"]] == [SETUP, 0, 1, 2, 3, 4, 5, 6]
+    assert [step["number"] for step in whole["steps"]] == [SETUP, *range(last_step() + 2)]
     assert [step for step in part["steps"] if step["scenes"]] == whole["steps"][3:5]
     for before, known in zip(part["steps"], whole["steps"]):
         assert before.get("removals") == known.get("removals")
@@ -328,11 +354,11 @@ def test_liars_and_curves_are_those_of_the_tables(folder: Path) -> None:
     steps = pd.read_parquet(folder / "steps.parquet").dropna(subset="accuracy")
     for index, run in enumerate(["main", *data["others"]]):
         rows = steps[steps["run"] == run]
-        told = {
-            step["number"]: step["others"][index - 1] if index else step["accuracy"]
+        values = {
+            step["number"]: [step.get("accuracy"), *step.get("others", [None] * len(data["others"]))]
             for step in data["steps"]
-            if "accuracy" in step
         }
+        told = {number: of_runs[index] for number, of_runs in values.items() if of_runs[index] is not None}
         assert list(told) == rows["step"].tolist()
         assert list(told.values()) == pytest.approx(rows["accuracy"].tolist(), abs=1e-4)
 
@@ -405,7 +431,7 @@ def test_a_chain_that_nobody_wrote_is_refused(
         ([], "required: folder"),
         (["--steps", "7"], "is no range of steps"),
         (["--steps", "5:2"], "write for instance --steps 2:5"),
-        (["--steps", "50:"], "has steps 0 to 6"),
+        (["--steps", "50:"], "has steps 0 to 10"),
         (["--out", "chain.jsonl.gz"], "is no name of a page; let it end in .html"),
         (["--beside", "verified_honst"], "did you mean 'verified_honest'?"),
     ],

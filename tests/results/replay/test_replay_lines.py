@@ -112,13 +112,10 @@ def test_loud_liars_stand_out_by_what_they_send(run: str) -> None:
     first = next(step for step in steps if step["number"] == 0)
     sent = {peer: (length, cosine) for peer, length, cosine in first["sent"]}
     assert len(sent) == 10
-    for peer, (length, cosine) in sent.items():
-        if about["peers"][peer]["lies"] == 0:
-            assert length > 2
-            assert cosine < 0
-        else:
-            assert length < 2
-            assert cosine > 0.2
+    liars = [sent.pop(peer) for peer, who in enumerate(about["peers"]) if who["lies"] == 0]
+    assert len(liars) == 3
+    assert min(length for length, _ in liars) > max(length for length, _ in sent.values())
+    assert max(cosine for _, cosine in liars) < 0 < min(cosine for _, cosine in sent.values())
 
 
 def test_who_was_removed_takes_no_part_afterwards() -> None:

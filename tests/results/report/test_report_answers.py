@@ -13,12 +13,13 @@ from simdfl.notices import CODES, EXPLODED_UNDER_ATTACK, pack_codes
 from simdfl.results.report import answer_pictures
 from simdfl.results.report.graph_pictures import links_picture, topology_picture
 from simdfl.results.report.step_curves import run_look
+from simdfl.results.storage.collecting import collect
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.text.answers import CLEAN, HARMED, answers
 from simdfl.results.text.cleanness import clean_sentence
 from simdfl.results.text.headline import finding
 from simdfl.results.text.run_sentences import dropped_sentence
-from tests.results.recorded_run import small_tables
+from tests.results.recorded_run import run_all, small_tables
 
 TWIN = "unverified_honest_all_reduce"
 STRIKE = 24
@@ -65,7 +66,7 @@ def numbers(text):
 
 
 def test_a_model_with_invalid_gradients_is_marked_and_they_are_counted():
-    tables = small_tables()
+    tables = collect(*run_all("protocol.rollback_steps=0", "baselines={}"), 1.0)
     kept = tables.figures("main")["invalid_gradients_kept"]
     assert kept > 0
     assert answer(tables, "clean").tone == HARMED
@@ -123,9 +124,8 @@ def test_the_costs_are_those_of_the_tables():
     tables = small_tables()
     step_s = tables.frames["steps"].groupby("run")["finished_s"].agg(lambda ends_s: ends_s.diff().mean())
     peers = tables.frames["peers"].query("not byzantine").set_index("run")
-    sent = (
-        peers.filter(regex="^sent_").sum(axis="columns").groupby("run").mean() / tables.figures("main")["steps"]
-    )
+    steps = tables.frames["steps"].groupby("run").size()
+    sent = peers.filter(regex="^sent_").sum(axis="columns").groupby("run").mean() / steps
     fees = sum(map(int, tables.of("main", "calls")["fee_wei"])) / 1e18
     expected = [step_s["main"], 1e3 * step_s[TWIN], sent["main"] / 1e3, sent[TWIN] / 1e3, fees]
     assert numbers(answer(tables, "cost").sentence) == pytest.approx(expected, rel=5e-3)

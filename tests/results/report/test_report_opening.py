@@ -35,11 +35,13 @@ def test_the_costs_are_those_of_the_runs(tables):
     sheet = opening_costs(tables)
     cells = {row[0]: dict(zip(sheet.headings, row)) for row in sheet.rows}
     peers = tables.frames["peers"].query("not byzantine").set_index("run")
-    sent = peers.filter(regex="^sent_").sum(axis="columns") / tables.figures("main")["steps"]
+    sent = peers.filter(regex="^sent_").sum(axis="columns")
     for heading, run in (("main", "main"), ("verified_honest", "verified_honest"), ("twin", TWIN)):
         step_s = tables.of(run, "steps")["finished_s"].diff().mean()
         assert cells["time of a step"][heading] == format_duration(step_s)
-        assert cells["an honest peer sends in a step"][heading] == format_bytes(sent[run].mean())
+        assert cells["an honest peer sends in a step"][heading] == format_bytes(
+            sent[run].mean() / len(tables.of(run, "steps"))
+        )
 
 
 def test_notices_are_not_folded_away(tables):

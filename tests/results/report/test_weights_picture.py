@@ -9,7 +9,7 @@ import numpy as np
 from simdfl.results.report import weights_picture as module
 from simdfl.results.report.weights_picture import weights_picture
 from simdfl.results.storage.folder_reader import read_folder
-from tests.results.recorded_run import small_run, small_tables, write_small
+from tests.results.recorded_run import last_step, small_run, small_tables, write_small
 
 
 def test_each_cell_is_an_updates_weight_with_the_attackers_last() -> None:
@@ -17,7 +17,7 @@ def test_each_cell_is_an_updates_weight_with_the_attackers_last() -> None:
     picture = weights_picture(small_tables().alone("main"))
     axes = picture.figure.axes[0]
     order = [row["peer"] for row in sorted(result.peers, key=lambda row: row["byzantine"])]
-    expected = np.full((10, 6), np.nan)
+    expected = np.full((10, last_step() + 1), np.nan)
     for row in result.aggregation:
         count = sum(other["step"] == row["step"] for other in result.aggregation)
         expected[order.index(row["peer"]), row["step"]] = count * row["weight"]
@@ -30,7 +30,7 @@ def test_a_large_run_is_thinned_out_and_says_so(monkeypatch) -> None:
     monkeypatch.setattr(module, "MOST_PEERS", 4)
     monkeypatch.setattr(module, "MOST_STEPS", 4)
     axes = weights_picture(small_tables()).figure.axes[0]
-    assert axes.images[0].get_array().shape == (4, 3)
+    assert axes.images[0].get_array().shape == (4, 4)
     assert "4 of 10" in axes.get_ylabel()
 
 

@@ -20,7 +20,7 @@ from simdfl.simulation.recording import timeline
 
 TEXT = """
 name: watched
-protocol: {steps: 3, verification: sampled}
+protocol: {steps: 3, validators: 1}
 peers: {count: 6}
 topology: {name: complete}
 beacon: {group: ideal}

@@ -88,7 +88,8 @@ def test_bytes_and_work_of_a_step_are_those_of_honest_peers():
     peers = tables.frames["peers"].query("not byzantine").set_index("run").drop(columns="offline_s")
     for name, columns in (("bytes_ratio", "^sent_"), ("work_ratio", "_s$")):
         totals = peers.filter(regex=columns).sum(axis="columns")
-        assert tables.overhead[name] == pytest.approx(totals["main"].mean() / totals[TWIN].mean())
+        in_a_step = {run: totals[run].mean() / len(tables.of(run, "steps")) for run in ("main", TWIN)}
+        assert tables.overhead[name] == pytest.approx(in_a_step["main"] / in_a_step[TWIN])
 
 
 def test_ratios_to_a_target_say_what_they_leave_out_only_if_the_twin_restarts():
@@ -188,6 +189,7 @@ def test_a_fine_is_no_removal_and_an_attacker_no_absent_honest_peer(monkeypatch)
         "peers": [row | {"rests": 2} if row["byzantine"] else row for row in peers],
         "removals": [*removals, removals[0] | {"peer": honest, "kind": "fined"}],
     }
+    rows["assurance"] = tables.rows("main", "assurance")
     monkeypatch.setattr(type(tables), "rows", lambda _, run, name: rows[name])
     assert finding(tables) == said
 
@@ -275,5 +277,6 @@ def test_a_curve_is_level_from_its_last_evaluation_until_the_attack():
     tables = with_settings(small_tables(), "main", {}, attacks=[{"name": "ipm", "peers": 3, "start_step": 4}])
     axes = Figure().subplots()
     draw_steps(axes, tables, "loss")
-    before, just_before = np.interp([2.01, 3.99], *axes.lines[0].get_path().vertices.T)
+    calm = axes.lines[tables.runs.index("verified_honest")]  # a rollback adds an evaluation
+    before, just_before = np.interp([2.01, 3.99], *calm.get_path().vertices.T)
     assert before == just_before

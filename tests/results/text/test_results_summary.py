@@ -28,7 +28,7 @@ from simdfl.results.text.summary import (
 )
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
-from tests.results.recorded_run import TEXT, small_run, small_tables
+from tests.results.recorded_run import TEXT, last_step, small_run, small_tables
 
 
 def text_of(tables: RunTables, width: int = 110) -> str:
@@ -62,6 +62,7 @@ def test_a_run_says_if_it_has_more_liars_than_its_job_withstands(assumed: int) -
 def test_a_run_says_who_has_left_and_whether_an_attack_comes_too_late(start_step: int) -> None:
     liar = f"adversaries=[{{name: withhold_reveal, count: 1, start_step: {start_step}}}]"
     changes = [liar, "membership=[{leave_step: 1}]", "protocol.steps=3", "contracts.deposit_wei=12.3e24"]
+    changes.append("protocol.verification=sampled")  # the stake is told beside the odds of a validator
     loaded = loads(TEXT, "small", changes)
     said = " ".join(sentences(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0)))
     assert "1 peer chose to leave" in said
@@ -120,7 +121,9 @@ def test_the_lowest_accuracy_leaves_out_the_start() -> None:
     rows = tables.tables["steps"].to_pylist()
     steps = [row | {"accuracy": 0.9 - 0.01 * row["step"] if row["step"] else 0.1} for row in rows]
     sheet = outcome_sheet(replace(tables, tables=tables.tables | {"steps": pa.Table.from_pylist(steps)}))
-    assert set(cells(sheet, "lowest accuracy").values()) == {"85.0 %"}
+    lowest = cells(sheet, "lowest accuracy")
+    assert lowest.pop("main") == f"{90 - last_step():.1f} %"
+    assert set(lowest.values()) == {"85.0 %"}
 
 
 def test_columns_that_say_nothing_are_left_out() -> None:
@@ -230,7 +233,9 @@ def test_the_setting_names_every_attack_and_when_it_begins() -> None:
 @pytest.mark.parametrize(("steps", "rests"), [(2, 1), (16, 2)])
 def test_a_run_says_who_had_to_rest(steps: int, rests: int) -> None:
     late = "adversaries=[{name: delayer, count: 1, params: {delay_s: 50}}]"
-    loaded = loads(TEXT, "small", [late, "contracts.commit_s=60", f"protocol.steps={steps}"])
+    loaded = loads(
+        TEXT, "small", [late, "contracts.absence=penalise", "contracts.commit_s=60", f"protocol.steps={steps}"]
+    )
     tables = collect(loaded, {"main": build(loaded.scenario).run()}, 1.0)
     said = " ".join(sentences(tables))
     assert [(row["byzantine"], row["rests"]) for row in tables.rows("main", "peers") if row["rests"]] == [

@@ -23,7 +23,7 @@ from tests.support.conservation import check_conservation
 
 TEXT = """
 name: books
-protocol: {verification: sampled, steps: 6, validators: 2, anchoring: {policy: POLICY}}
+protocol: {steps: 6, anchoring: {policy: POLICY}}
 peers: {count: 10}
 beacon: {group: ideal, epoch_outputs: 70}
 contracts: {deal_s: 60}

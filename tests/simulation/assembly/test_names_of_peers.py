@@ -13,7 +13,7 @@ from simdfl.scenario.sections import Learning
 from simdfl.simulation import build
 
 SMALL = {
-    "protocol": {"verification": "sampled", "name": "gossip_sgd", "steps": 1, "validators": 1},
+    "protocol": {"name": "gossip_sgd", "steps": 1},
     "peers": {"count": 4},
     "topology": {"name": "complete"},
     "learning": {"model": {"name": "logistic"}, "optimiser": {"name": "sgd"}, "batch_size": 2},

@@ -22,7 +22,7 @@ from tests.support.gossip_runs import give_models, models, stop_learning
 from topologies import RegionLatency
 
 SMALL = {
-    "protocol": {"verification": "sampled", "name": "gossip_sgd", "steps": 2, "validators": 1},
+    "protocol": {"name": "gossip_sgd", "steps": 2},
     "learning": {"model": {"name": "logistic"}, "optimiser": {"name": "sgd"}},
     "network": {"jitter": 0, "transport": "ideal"},
     "beacon": {"group": "ideal"},

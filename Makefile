@@ -117,10 +117,11 @@ affected: $(VENV)/.installed-dev $(VENV)/.installed-torch
 releases: $(VENV)/.installed-dev
 	$(PYTEST) -n 2 -m "not quick" tests/releases
 
-# The part of the longer tiers that the commit chooses. The other machines install untested versions: not here.
+# The part of the longer tiers that the commit chooses. The slow tests of other machines install untested
+# versions: not here.
 share: $(VENV)/.installed-dev $(VENV)/.installed-torch
 	$(PYTEST) -n 2 -m "extended or (slow and not real)" --share=$(COMMIT) --rotate=$(COMMIT) \
-		--ignore=tests/live --ignore=tests/machines --ignore=tests/releases $(OR_NONE)
+		-k "not (test_machines.py and slow)" --ignore=tests/live --ignore=tests/releases $(OR_NONE)
 
 # The same of the live tests. CI runs all of test_live_job.py on the result of `make live`.
 live-share: $(VENV)/.installed-dev

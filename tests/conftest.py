@@ -58,7 +58,7 @@ def copy_missing(source: Path, target: Path, since_s: float = 0.0) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Name the tiers, and compute on the CPU unless tests/gpu runs alone: not every accelerator can be shared."""
     config.addinivalue_line("markers", "quick: runs with make test; tests/tiers.toml decides")
-    config.addinivalue_line("markers", "extended: runs with make extended, and in continuous integration")
+    config.addinivalue_line("markers", "extended: runs with make extended, and in part in continuous integration")
     asked = [(config.invocation_params.dir / word.partition("::")[0]).resolve() for word in config.args]
     if not all(path.is_relative_to(TESTS.resolve() / "gpu") for path in asked):
         os.environ["JAX_PLATFORMS"] = "cpu"  # for child processes too

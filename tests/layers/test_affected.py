@@ -23,7 +23,9 @@ PROJECT = {
     "tests/conftest.py": "import app.cli",
     "tests/support/helper.py": "from app.core import HINT",
     "tests/test_api.py": "import app\napp.run()",
+    "tests/test_cells.py": "exec(cell)",
     "tests/test_command.py": 'COMMAND = ["python", "-m", "app"]',
+    "tests/test_wheel.py": 'shutil.copy(ROOT / "pyproject.toml", tree)',
     "tests/test_core.py": "from tests.support.helper import HINT",
     "tests/test_docs.py": 'PAGES = ROOT / "docs"',
     "tests/test_patching.py": 'monkeypatch.setattr("app.plugin.Plugin", None)',
@@ -32,6 +34,7 @@ PROJECT = {
     "tests/views/test_first.py": "",
     "tests/views/test_second.py": "from test_first import something",
 }
+ALL_OF_APP = {"cells", "command", "wheel"}
 VIEWS = {"first", "second"}
 
 
@@ -50,12 +53,12 @@ def names_of_tests(files):
 @pytest.mark.parametrize(
     ("changed", "expected"),
     [
-        ("app/api.py", {"api", "command"}),
-        ("app/core.py", {"api", "command", "core"}),
-        ("app/plugin.py", {"api", "command", "core", "patching"}),
-        ("app/cli.py", {"command"}),
-        ("app/views/table.py", {"command", *VIEWS}),
-        ("app/views/page/style.css", {"command", *VIEWS}),
+        ("app/api.py", {"api", *ALL_OF_APP}),
+        ("app/core.py", {"api", *ALL_OF_APP, "core"}),
+        ("app/plugin.py", {"api", *ALL_OF_APP, "core", "patching"}),
+        ("app/cli.py", ALL_OF_APP),
+        ("app/views/table.py", {*ALL_OF_APP, *VIEWS}),
+        ("app/views/page/style.css", {*ALL_OF_APP, *VIEWS}),
         ("docs/page.md", {"docs"}),
         ("LICENSE", set()),
         ("tests/support/helper.py", {"core"}),

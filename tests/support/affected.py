@@ -1,8 +1,9 @@
 """Print the modules that a branch can affect, tests among them: ``python -m tests.support.affected [COMMIT]``.
 
 Files are read as text, and nothing is imported. A file *uses* what it imports anywhere, also inside a function,
-and the modules that its strings name, as registries do. A test's strings can also name files and folders, such
-as ``docs``, or ``simdfl`` in a command line. A test is affected if a chain of uses leads to a changed file.
+and the modules that its strings name, as registries do. A test's strings can also name files and folders, such as
+``docs``, or ``simdfl`` in a command line. One that executes text, such as a page's cells, or that reads the
+build's settings, may use any package. A test is affected if a chain of uses leads to a changed file.
 
 In doubt, a test is affected. So a change to what every run executes selects most tests.
 """
@@ -20,7 +21,7 @@ FOR_ALL_TESTS = {
     *("tests/conftest.py", "tests/support/selection.py", "tests/support/tiers.py"),
 }
 """What else these files use counts only for the tests that use it too, as a fixture's import does."""
-NAMING_NODES = ast.Import, ast.ImportFrom, ast.Attribute, ast.Constant, ast.JoinedStr
+NAMING_NODES = ast.Import, ast.ImportFrom, ast.Attribute, ast.Constant, ast.JoinedStr, ast.Call
 DOTTED_NAME = re.compile(r"\w+(?:\.\w+)+\.?")
 TO_IMPORT = re.compile(r"(?:^|\bfrom |\bimport )(\w+(?:\.\w+)+\.?)(?=$|:\w| import |;)")
 """A module as a registry, ``import_module`` or a script for another process names it."""
@@ -70,6 +71,8 @@ class Project:
         for file in files:
             for folder in PurePosixPath(file).parents[:-1]:
                 self.below[str(folder)].add(file)
+        packages = {folder for folder in self.below if f"{folder}/__init__.py" in self.files} - {"tests"}
+        self.sources = {file for file in files if file.partition("/")[0] in packages}
         self.data_of = self._data_by_folder()
         self.lazy = self._lazy_names()
 
@@ -121,6 +124,8 @@ class Project:
         if is_test:
             yield from (str(folder / "conftest.py") for folder in path.parents[:-2])
         for node in self._nodes(file):
+            if is_test and self._reaches_anything(node):
+                yield from self.sources
             for name in self._imported(node):
                 yield from self._module_files(self.lazy.get(name, name))
                 if is_test:  # pytest puts a test's folder on the path
@@ -129,6 +134,16 @@ class Project:
                 yield from self._named_modules(text, path)
                 if is_test:
                     yield from self._named_paths(text)
+
+    @staticmethod
+    def _reaches_anything(node: ast.AST) -> bool:
+        """Return whether a node executes text, or builds the project."""
+        match node:
+            case ast.Call(func=ast.Name(id="exec" | "NotebookClient") | ast.Attribute(attr="NotebookClient")):
+                return True
+            case ast.Constant(value="pyproject.toml"):
+                return True
+        return False
 
     def _imported(self, node: ast.AST) -> list[str]:
         """Return the dotted names that a node may import."""

@@ -1,8 +1,9 @@
 """Common random numbers: which runs of a sweep get ``beacon.paired``.
 
-Without it, a job's draws follow from its manifest, so any change of a link or a deadline moves the accuracy by
-chance. With it, the seed takes the place of the beacon's outputs. That would beg the question of a sweep about
-the beacon itself, so a beacon that is attacked, or compared with another, keeps its real outputs.
+Without it, a beacon output combines the secrets that were dealt in time, so another link, fault or epoch can
+redraw the batches, and move the accuracy by chance. With it, the seed takes the place of the beacon's outputs.
+That would beg the question of a sweep about the beacon itself, so a beacon that is attacked, or compared with
+another, keeps its real outputs.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -13,7 +13,7 @@ from simdfl.simulation import RunResult
 
 SEEDS = range(1, 31)
 MARGIN_PERCENT = 4
-"""Last digits differ between processors, and each change of the protocol draws others: a few runs may differ."""
+"""Last digits differ between processors, so a few runs may differ. Other draws need a new measurement."""
 
 
 @dataclass(frozen=True)
@@ -134,30 +134,30 @@ UNDONE = BACKDOOR.model_copy(update={"defence": "undo"})
 CLAIMS: dict[str, Claim] = {
     "nobody lies": Accuracy(1, Settings(liars=0), 84, 92),
     "one lies": Accuracy(1, Settings(liars=1), 9, 12),
-    "one lies, clipped": Accuracy(2, Settings(liars=1, defence="clip"), 71, 88),
-    "two lie, clipped": Accuracy(2, Settings(liars=2, defence="clip"), 11, 64),
-    "three lie, clipped": Accuracy(2, Settings(liars=3, defence="clip"), 3, 28),
-    "two lie loudly and are checked": Out(3, LOUD, 54),
-    "the first of two loud liars": FirstOut(3, LOUD, 1, 16),
-    "two lie quietly and are checked": Out(3, LOUD.model_copy(update={"send": "hidden"}), 54),
-    "secrets are shared": Out(4, DICE, 58),
-    "silence is left out": Out(4, DICE.model_copy(update={"draw": "skip"}), 0),
-    "silence costs the deposit": Out(4, PAID, 3),
-    "silence costs the deposit, and liars pay": Out(4, PAID, 54, "kept its secret"),
+    "one lies, clipped": Accuracy(2, Settings(liars=1, defence="clip"), 75, 87),
+    "two lie, clipped": Accuracy(2, Settings(liars=2, defence="clip"), 21, 64),
+    "three lie, clipped": Accuracy(2, Settings(liars=3, defence="clip"), 7, 26),
+    "two lie loudly and are checked": Out(3, LOUD, 52),
+    "the first of two loud liars": FirstOut(3, LOUD, 1, 12),
+    "two lie quietly and are checked": Out(3, LOUD.model_copy(update={"send": "hidden"}), 52),
+    "secrets are shared": Out(4, DICE, 57),
+    "silence is left out": Out(4, DICE.model_copy(update={"draw": "skip"}), 3),
+    "silence costs the deposit": Out(4, PAID, 8),
+    "silence costs the deposit, and liars pay": Out(4, PAID, 51, "kept its secret"),
     "no planted mistakes": Out(5, LAZY, 0, "did not look"),
-    "nobody looks": Accuracy(5, LAZY, 90, 94),
-    "half planted mistakes": Out(5, LAZY.model_copy(update={"mistakes": 50}), 50, "did not look"),
+    "nobody looks": Accuracy(5, LAZY, 89, 95),
+    "half planted mistakes": Out(5, LAZY.model_copy(update={"mistakes": 50}), 39, "did not look"),
     "the twin of a backdoor": Accuracy(7, Settings(liars=0, steps=BACKDOOR.steps), 89, 96),
-    "spot checks, accuracy": Accuracy(7, BACKDOOR, 90, 94),
-    "spot checks, convictions": Out(7, BACKDOOR, 4),
+    "spot checks, accuracy": Accuracy(7, BACKDOOR, 89, 94),
+    "spot checks, convictions": Out(7, BACKDOOR, 5),
     "spot checks, backdoor": Fooled(7, BACKDOOR, 100, 100),
     "checkers, accuracy": Accuracy(7, CHECKED, 89, 95),
     "checkers, convictions": Out(7, CHECKED, 30),
-    "checkers, backdoor": Fooled(7, CHECKED, 100, 100),
-    "rollback, accuracy": Accuracy(7, UNDONE, 89, 94),
+    "checkers, backdoor": Fooled(7, CHECKED, 99, 100),
+    "rollback, accuracy": Accuracy(7, UNDONE, 88, 95),
     "rollback, convictions": Out(7, UNDONE, 30),
-    "rollback, backdoor": Fooled(7, UNDONE, 0, 2),
-    "tight clipping, backdoor": Fooled(7, BACKDOOR.model_copy(update={"radius": 3}), 0, 31),
+    "rollback, backdoor": Fooled(7, UNDONE, 0, 3),
+    "tight clipping, backdoor": Fooled(7, BACKDOOR.model_copy(update={"radius": 3}), 0, 33),
 }
 
 

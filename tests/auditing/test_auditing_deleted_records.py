@@ -245,7 +245,9 @@ def test_level_1_names_no_honest_peer_whose_weights_differ_after_a_forged_update
     The forged step may be outside the sample, but the victim has committed to its own weights.
     """
     victim = 7
-    result = leave_behind(monkeypatch, victim, 3, "protocol.steps=100").run()
+    world = leave_behind(monkeypatch, victim, 3, "protocol.steps=100")
+    script_draws(monkeypatch, lambda draw: draw.validator not in (0, victim))
+    result = world.run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
     outcomes = [inspect(Request(folder, 1, coin=coin, head=head)) for coin in range(4)]
     assert {outcome.verdict for outcome in outcomes} == {"violation", "not derived"}

@@ -133,7 +133,13 @@ def test_the_audit_shows_the_lost_accuracy_of_an_attack_that_moves_the_weights_l
 
     A harmless earlier one must not mask that.
     """
-    settings = ("protocol.steps=30", "protocol.clip_radius=15", "learning.dataset.name=digits")
+    settings = (
+        "protocol.steps=30",
+        "protocol.clip_radius=18",
+        "peers.count=10",
+        "contracts={assumed_byzantine: 1, deal_s: null}",
+        "learning.dataset.name=digits",
+    )
     liars = f"adversaries=[{{name: '{__name__}:AlwaysSeven', count: 2, start_step: 27}}{first}]"
     outcome = audit(publish(tmp_path / "run", build_run(*UNCHECKED, *settings, liars).run()), 2)
     assert outcome.effect < 0.4

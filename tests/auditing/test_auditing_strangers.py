@@ -45,7 +45,7 @@ from tests.support.audited_run import (
     signed,
 )
 from tests.support.draws import always_validate
-from tests.support.small_runs import NO_ROLLBACKS, SAMPLED
+from tests.support.small_runs import NO_ROLLBACKS, PENALISING, SAMPLED
 
 Dealt = dict[int, DealtEpoch]
 WANTED = 50.0
@@ -407,7 +407,9 @@ def test_a_chain_cut_before_the_last_verdict_fails_the_audit(closes: int, tmp_pa
     The attacker drops those votes, and may close its dispute by its own transactions.
     """
     liar = 0
-    world = build_run(f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: 5}}]", NO_ROLLBACKS)
+    world = build_run(
+        f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: 5}}]", NO_ROLLBACKS, PENALISING
+    )
     result = world.run()
     closed = [block.number for block in result.blocks for event in block.events if event.name == "Closed"]
     real = publish(tmp_path / "real", result)

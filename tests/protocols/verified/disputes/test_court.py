@@ -13,7 +13,7 @@ import pytest
 
 from adversaries.validation import RefuseToShow
 from contracts_model.court import Kind
-from contracts_model.draw import read_draws
+from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.storage import members
 from contracts_model.terms import Finding
@@ -25,7 +25,7 @@ from simdfl.protocols.verified.arithmetic import Tolerant
 from simdfl.scenario import load
 from simdfl.simulation import RunResult, World, build
 from tests.support.attackers import ask
-from tests.support.draws import always_check, always_validate, never_draw, search
+from tests.support.draws import always_check, always_validate, never_draw, script_draws, search
 from tests.support.interference import delay_messages
 from tests.support.small_runs import (
     DEVICES_DIFFER,
@@ -611,8 +611,13 @@ def test_a_false_accusation_of_a_validator_at_the_end_of_the_dispute_window_is_s
     assert removed(result, "banned", byzantine=True) == set(range(10)) - set(world.honest)
 
 
-def run_with_lazy_validators(seed: int, delay_s: int) -> tuple[World, RunResult]:
-    """Run a job with a gigabyte of evidence, which is delayed for the first dispute about a validator."""
+def run_with_lazy_validators(
+    patch: pytest.MonkeyPatch, seed: int, delay_s: int, lazy_from: int
+) -> tuple[World, RunResult]:
+    """Run a job with a gigabyte of evidence, which is delayed for the first dispute about a validator.
+
+    The lazy peers validate from a given step on, and always the same honest peer.
+    """
     large = ("learning.nominal_parameters=1000000000", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
     shown = ("learning.compression={name: top_k, params: {chunk: 256, keep: 8}}", "learning.privacy.data=private")
     job = (
@@ -623,7 +628,14 @@ def run_with_lazy_validators(seed: int, delay_s: int) -> tuple[World, RunResult]
         f"seed={seed}",
     )
     world = build(load("canaries", [*large, *TUNED, *shown, *job]).scenario)
-    history = world.chain.history
+    history, lazy, victim = world.chain.history, liars_of(world), min(world.honest)
+
+    def is_wanted(draw: Draw) -> bool:
+        if draw.step < lazy_from:
+            return draw.validator not in lazy and draw.validator != victim
+        return draw.validator in lazy and draw.suspect == victim
+
+    script_draws(patch, is_wanted)
 
     def is_for_first_case(sent: Any, _: int) -> bool:
         steps = [case["step"] - 1 for case in history.cases.values() if case["kind"] == Kind.CANARY]
@@ -645,12 +657,16 @@ def delayed_accusations(result: RunResult) -> list[int]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("delay_s", "from_step"), [(0, 0), (0, 12), (60, 0)], ids=["in turn", "after the last step", "late evidence"]
+    ("delay_s", "lazy_from", "from_step"),
+    [(0, 0, 0), (0, 7, 12), (60, 0, 0)],
+    ids=["in turn", "after the last step", "late evidence"],
 )
-def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(delay_s: int, from_step: int) -> None:
+def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(
+    delay_s: int, lazy_from: int, from_step: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A peer can have only one challenge open, and a gigabyte of evidence makes each last for steps."""
     world, result = search(
-        lambda seed: run_with_lazy_validators(seed, delay_s),
+        lambda seed: run_with_lazy_validators(monkeypatch, seed, delay_s, lazy_from),
         lambda run: any(step >= from_step for step in delayed_accusations(run[1])),
     )
     history = world.chain.history

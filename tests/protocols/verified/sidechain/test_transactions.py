@@ -104,7 +104,7 @@ def fullest_line_bps(world: World, keep_back: Any, size_bytes: int, counted: Any
 def test_a_burst_of_hoarded_transactions_leaves_most_of_every_uplink_free(keep_back: Any) -> None:
     """Attackers hold them back by an outage or a full uplink, so relays must enforce the rate limit too."""
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=16")
-    world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts.deal_s=17", *lines)
+    world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts.deal_s=null", *lines)
     assert 0 < fullest_line_bps(world, keep_back, 2_000, world.network.bytes_by_class) < 0.25 * 2e6
 
 

@@ -28,6 +28,7 @@ from simdfl.simulation.setups.verified.chains import SHARE_BYTES, recovery_bytes
 from simdfl.simulation.setups.verified.deadlines import dealt_bytes, needs_of, spreading_s
 from tests.support.small_runs import (
     BARE,
+    NO_GRACE,
     NO_REPEATS,
     PENALISING,
     enough,
@@ -249,7 +250,7 @@ RECORDS = (
     "learning.batch_size=300",
     "network.uplink_mbps=1",
 )
-UNEVEN = ("peers.speed_spread=0.7", "learning.nominal_parameters=1000", "learning.nominal_flops=1e12")
+UNEVEN = (NO_GRACE, "peers.speed_spread=0.7", "learning.nominal_parameters=1000", "learning.nominal_flops=1e12")
 
 
 @pytest.mark.slow
@@ -260,7 +261,7 @@ def test_default_deadlines_allow_for_large_evidence_and_uneven_devices(settings:
     result = world.run()
     assert result.outcome == "completed"
     assert not result.removals
-    assert events(world, "Attested")
+    assert any(peer.counters.validations for peer in world.peers)
     assert not sidelined(world)
     assert not events(world, "Accused")
 

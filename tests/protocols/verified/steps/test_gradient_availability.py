@@ -336,7 +336,9 @@ def test_gradients_sent_to_a_bare_quorum_at_the_last_moment_get_no_honest_peer_s
 ) -> None:
     """Nine honest peers must then fetch five gradients each from the six others, within the next deadline."""
     usual = ("contracts.assumed_byzantine=null", "contracts.deal_s=null", "beacon.epoch_outputs=16")
-    world, result = run_small(playing(LastMoment, 5), "peers.count=20", "protocol.steps=10", *usual, *more)
+    world, result = run_small(
+        PENALISING, playing(LastMoment, 5), "peers.count=20", "protocol.steps=10", *usual, *more
+    )
     assert result.completed
     assert not sidelined(world) & world.honest
 

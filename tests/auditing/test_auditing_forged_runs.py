@@ -258,7 +258,7 @@ def test_the_audit_is_inconclusive_if_an_attacker_is_challenged_repeatedly_and_n
     """Challenges without a ban must not count as detections."""
     monkeypatch.setattr(Behaviour, "votes", lambda *arguments: None)
     liar = "adversaries=[{name: wrong_batch, count: 1}]"
-    result = build_run("protocol.steps=40", NO_ROLLBACKS, liar).run()
+    result = build_run("protocol.steps=40", SAMPLED, "protocol.validators=3", liar).run()
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (outcome.banned, outcome.verdict) == ([], "not derived")
 
@@ -275,7 +275,7 @@ def test_the_audit_is_inconclusive_if_voters_ban_a_repeatedly_challenged_attacke
 
     monkeypatch.setattr(Behaviour, "votes", vote_late)
     liar = "adversaries=[{name: wrong_batch, count: 1}]"
-    result = build_run("protocol.steps=60", NO_ROLLBACKS, liar).run()
+    result = build_run("protocol.steps=60", SAMPLED, "protocol.validators=3", liar).run()
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (len(outcome.banned), outcome.verdict) == (1, "not derived")
 

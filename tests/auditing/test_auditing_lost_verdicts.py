@@ -13,16 +13,18 @@ from contracts_model.terms import Finding
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.results.storage.publication import block_record, signed_call, write_lines
 from tests.support.audited_run import Forger, audit, audit_with_head, build_run, convicted_of, publish, signed
-from tests.support.small_runs import NO_ROLLBACKS, SAMPLED
+from tests.support.small_runs import NO_ROLLBACKS, PENALISING, SAMPLED
 
 LAST = 7
+CLOSING = (NO_ROLLBACKS, PENALISING)
+"""The invalid gradient stays, and a dispute that lacks votes gets no further voting periods."""
 
 
 def copy_without(
-    tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]], setting: str = NO_ROLLBACKS
+    tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]], settings: tuple[str, ...] = CLOSING
 ) -> Path:
     """Return a copy with only some of the last calls, and later blocks with calls that the liar signs."""
-    world, result, liar = convicted_of(LAST, LAST + 1, setting)
+    world, result, liar = convicted_of(LAST, LAST + 1, *settings)
     real, me = publish(tmp_path / "real", result), world.job.terms.members[liar]
     assert audit(real).verdict == "derived with lies"
     lines, stopped, nonce = [], set(), 0
@@ -74,7 +76,7 @@ def test_a_chain_only_audit_reports_an_undecided_gradient_only_if_guilty_votes_e
     honest_votes: int, verdict: str, tmp_path: Path
 ) -> None:
     """Otherwise, Byzantine voters could discredit any run while the others are offline."""
-    liars, votes = convicted_of(LAST, LAST + 1, NO_ROLLBACKS)[0].job.terms.byzantine, []
+    liars, votes = convicted_of(LAST, LAST + 1, *CLOSING)[0].job.terms.byzantine, []
 
     def keeps(receipt: Any, me: bytes) -> bool:
         if receipt.function == "vote" and receipt.sender != me:
@@ -93,7 +95,7 @@ def test_a_forged_chain_without_the_validators_challenge_is_not_clean(level: int
     def keeps(receipt: Any, me: bytes) -> bool:
         return receipt.function not in ("vote", "withdraw") and "Accused" not in [e.name for e in receipt.events]
 
-    copy = copy_without(tmp_path, keeps, [[("ledger", "advance")]], SAMPLED)
+    copy = copy_without(tmp_path, keeps, [[("ledger", "advance")]], (SAMPLED,))
     assert 0 not in {inspect(Request(copy, level, steps=3, coin=coin)).exit_status for coin in range(3)}
 
 

@@ -317,6 +317,6 @@ class LoneStriker(SignFlip):
 def test_with_one_checker_invalid_gradients_escape_as_often_as_the_formula_says():
     """One of three colluding peers strikes once in each run, and escapes if its checker colludes: 2 in 9."""
     runs = 150
-    job = ("protocol.checks=1", "protocol.steps=2", seated_at(LoneStriker, [7, 8, 9]))
+    job = ("protocol.checks=1", NO_ROLLBACKS, "protocol.steps=2", seated_at(LoneStriker, [7, 8, 9]))
     escapes = sum(not run_small(*job, seed=seed)[1].removals for seed in range(runs))
     assert escapes / runs == pytest.approx(2 / 9, abs=2.5 * sqrt(2 / 9 * 7 / 9 / runs))

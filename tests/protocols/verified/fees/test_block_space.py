@@ -19,6 +19,7 @@ from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.peer import Member
 from tests.support.interference import stay_offline_at
 from tests.support.small_runs import (
+    NO_REPEATS,
     PENALISING,
     SAMPLED,
     attack,
@@ -257,7 +258,7 @@ def test_recovering_many_withheld_secrets_on_a_slow_chain_makes_no_honest_transa
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000")
     deadlines = ("contracts.deal_s=400", "contracts.recover_s=252")
     more = ("peers.count=40", "contracts.assumed_byzantine=12", "protocol.steps=4")
-    world, result = run_small(PENALISING, playing(Miser, 12), *chain, *deadlines, *more)
+    world, result = run_small(NO_REPEATS, PENALISING, playing(Miser, 12), *chain, *deadlines, *more)
     assert result.completed
     assert reasons(result) == {"withheld its secret"}
     assert len(result.removals) == 12
@@ -295,8 +296,8 @@ def test_votes_on_many_simultaneous_disputes_make_no_secret_late() -> None:
     times = ["contracts.commit_s=266", "contracts.reveal_s=207"]
     settings = (playing(Plaintiff, 25), *jobs, *chain, *times, "contracts.recover_s=640")
     with pytest.raises(UserError, match=r"reveal_s: 90 s is too short .* use at least 207"):
-        build_small(PENALISING, *settings, "contracts.reveal_s=90")
-    world, result = run_small(PENALISING, *settings)
+        build_small(NO_REPEATS, PENALISING, *settings, "contracts.reveal_s=90")
+    world, result = run_small(NO_REPEATS, PENALISING, *settings)
     assert result.completed
     assert reasons(result) == {"false accusation"}
     assert len(result.removals) == len(events(world, "Accused")) > 20

@@ -18,6 +18,7 @@ from simdfl.peers.powers import Powers
 from simdfl.scenario import load
 from simdfl.simulation import build
 from tests.support.attackers import ask, refuse_requests
+from tests.support.draws import script_draws
 from tests.support.interference import delay_messages, hold_up, stay_offline_at
 from tests.support.small_runs import (
     PENALISING,
@@ -197,11 +198,14 @@ class Lullaby(Quarreller):
 
 
 @pytest.mark.slow
-def test_a_peer_that_has_rejected_early_gradients_requests_them_as_soon_as_their_step_opens() -> None:
+def test_a_peer_that_has_rejected_early_gradients_requests_them_as_soon_as_their_step_opens(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Its usual pause, a tenth of `reveal_s`, is longer than `commit_s` here, and would get it ejected."""
     job = "peers.count=20", "learning.privacy.data=private", "protocol.steps=36", "contracts.reveal_s=1200"
     liars = seated_at(Lullaby, [1, 2, 3, 4])
-    world = usual_world(PENALISING, *job, "learning.nominal_parameters=100000", *lines(100), liars, seed=5)
+    script_draws(monkeypatch, lambda draw: draw.step < 2 and draw.validator == 1 and draw.suspect == 0)
+    world = usual_world(PENALISING, *job, "learning.nominal_parameters=100000", *lines(100), liars)
     back = world.chain.job.registry.rested
     delay_messages(
         world, 8, lambda sent, _: (sent.topic, sent.sender) == ("WANT", 0) and 0 in back[sent.step + 2]

@@ -15,7 +15,7 @@ from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from tests.support.attackers import ask, refuse_requests
 from tests.support.interference import delay_messages
-from tests.support.small_runs import BARE, SAMPLED, events, playing, removed, sidelined, usual_world
+from tests.support.small_runs import BARE, PENALISING, SAMPLED, events, playing, removed, sidelined, usual_world
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("no_seat_is_kept")]
 
@@ -212,7 +212,7 @@ class FirstInLine(Byzantine):
 def test_attackers_that_are_first_in_every_response_queue_get_no_honest_peer_suspended() -> None:
     """Fetching their gradients must fit into half of the deadline, after which a peer counts as late."""
     job = ("beacon.group=ideal", "learning.model.name=logistic", "peers.count=20", playing(FirstInLine, 5))
-    world = build(loads(BARE, "x", (*job, *LINES, "protocol.steps=5"), seed=1).scenario)
+    world = build(loads(BARE, "x", (PENALISING, *job, *LINES, "protocol.steps=5"), seed=1).scenario)
     world.run()
     assert not sidelined(world) & world.honest
     assert all(fields["counted"] for fields in events(world, "Counted"))

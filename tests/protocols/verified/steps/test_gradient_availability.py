@@ -22,6 +22,7 @@ from tests.support.draws import always_check
 from tests.support.interference import delay_next_gradient
 from tests.support.small_runs import (
     NO_GRACE,
+    NO_ROLLBACKS,
     PENALISING,
     build_small,
     events,
@@ -122,7 +123,10 @@ class Giant(Byzantine):
 @pytest.mark.slow
 def test_clipping_bounds_the_effect_of_a_huge_gradient() -> None:
     def moved(*more: str) -> float:
-        ends = [run_small("protocol.steps=5", *more, *liar)[1].params for liar in ((), (playing(Giant),))]
+        ends = [
+            run_small(NO_ROLLBACKS, "protocol.steps=5", *more, *liar)[1].params
+            for liar in ((), (playing(Giant),))
+        ]
         return float(np.linalg.norm(ends[1] - ends[0]))
 
     assert moved() < 1.0
@@ -242,7 +246,7 @@ class Epicure(Favourer):
 def test_asking_several_busy_peers_for_a_gradient_gets_nobody_suspended() -> None:
     """Responses that are no longer needed must not take up their senders' uplinks."""
     liars = ("peers.count=20", playing(Epicure, 5), "contracts.assumed_byzantine=5")
-    world = build_small(*liars, "learning.nominal_parameters=1000000", "protocol.steps=7")
+    world = build_small(PENALISING, *liars, "learning.nominal_parameters=1000000", "protocol.steps=7")
     for liar in set(range(20)) - set(world.honest):
         world.peers[liar].inbox.listen("WANT", lambda step, asker, request: None)
     world.run()

@@ -81,7 +81,7 @@ def test_a_peer_fetches_each_missing_transcript_about_once(liar: type[Byzantine]
 @pytest.mark.slow
 def test_fetching_missing_transcripts_does_not_get_a_peer_on_a_slow_link_penalised() -> None:
     """Attack: send transcripts to all but the victim, so that everybody's responses to it saturate its link."""
-    world = narrow_world(AllButOne, 9, 32, 1, "beacon.scheme=pvss_scrape", "protocol.steps=20")
+    world = narrow_world(AllButOne, 9, 32, 1, PENALISING, "beacon.scheme=pvss_scrape", "protocol.steps=20")
     result = world.run()
     assert (result.completed, result.removals, events(world, "Fined")) == (True, [], [])
     assert not sidelined(world) & world.honest

@@ -394,7 +394,7 @@ def test_censoring_dealers_for_twelve_cheap_blocks_gets_none_of_them_suspended()
         "network.uplink_mbps=20",
         "network.downlink_mbps=200",
     )
-    world, result = run_small(seated_at(Timekeeper, [12, 13, 14, 15]), *job, *chain, seed=8)
+    world, result = run_small(PENALISING, seated_at(Timekeeper, [12, 13, 14, 15]), *job, *chain, seed=8)
     assert dealt_late(world) >= set(Timekeeper.victims)
     assert (sidelined(world), result.removals) == (set(), [])
 

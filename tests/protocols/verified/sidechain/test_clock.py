@@ -292,7 +292,13 @@ class Ticker(Secretive):
 def run_tickers(n: int, liars: list[int], epoch: int, steps: int, seed: int = 1) -> Any:
     agree(is_on=False, epoch=epoch)
     ticker = seated_at(Ticker, liars)
-    world = default_channel(f"peers.count={n}", f"protocol.steps={steps}", ticker, seed=seed)
+    world = default_channel(
+        f"contracts.assumed_byzantine={len(liars)}",
+        f"peers.count={n}",
+        f"protocol.steps={steps}",
+        ticker,
+        seed=seed,
+    )
     submit = world.chain.clients[liars[0]].submit
     world.chain.clients[liars[0]].submit = lambda contract, function, *args, **more: (
         None if (function, args[:1]) == ("deal", (epoch,)) else submit(contract, function, *args, **more)

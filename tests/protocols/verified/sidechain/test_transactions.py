@@ -29,6 +29,7 @@ from tests.protocols.verified.sidechain.channel_liars import AWAY, PLAN, Secreti
 from tests.support.interference import stay_offline
 from tests.support.small_runs import (
     CHANNEL,
+    SAMPLED,
     attack,
     build_small,
     default_channel,
@@ -249,7 +250,7 @@ def test_recovering_many_secrets_over_slow_links_makes_no_honest_peer_late() -> 
     """A transaction with a reconstructed secret takes seconds to relay, so peers must not all submit each."""
     narrow = ("network.uplink_mbps=0.36", "network.downlink_mbps=0.36", "protocol.anchoring.policy=epoch")
     job = ("peers.count=20", "contracts={}", "protocol.steps=4", "beacon.epoch_outputs=16")
-    world, result = run_small(*narrow, *job, attack("withhold_reveal", 5))
+    world, result = run_small(SAMPLED, *narrow, *job, attack("withhold_reveal", 5))
     assert (result.completed, len(removed(result, "unseated", byzantine=True))) == (True, 5)
     assert not rested(world) & world.honest
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
@@ -353,7 +354,13 @@ class Doorkeeper(Secretive):
 def test_byzantine_proposers_cannot_keep_a_newcomer_on_probation() -> None:
     """Attack: propose the block that ends each commit phase, and censor the newcomer's commitment."""
     joins = ("contracts.probation_steps=1", "membership=[{count: 1, join_step: 2}]", "beacon.epoch_outputs=10")
-    world = default_channel("peers.count=17", "protocol.steps=21", *joins, seated_at(Doorkeeper, [0, 4, 8, 12]))
+    world = default_channel(
+        "contracts.assumed_byzantine=4",
+        "peers.count=17",
+        "protocol.steps=21",
+        *joins,
+        seated_at(Doorkeeper, [0, 4, 8, 12]),
+    )
     assert world.job.terms.byzantine == 4
     world.run()
     assert events(world, "Joined")

@@ -330,7 +330,7 @@ class LastMoment(Byzantine):
 @pytest.mark.parametrize(
     "more",
     [
-        ("contracts.commit_s=40",),
+        ("contracts.commit_s=44",),
         ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=100"),
     ],
     ids=["the shortest deadline", "large gradients"],

@@ -21,7 +21,7 @@ from simdfl.scenario import loads
 from simdfl.simulation import build
 from tests.support.audited_run import audit, audit_with_head, build_run, left_open, publish
 from tests.support.draws import always_check
-from tests.support.small_runs import BARE, NO_ROLLBACKS, SAMPLED
+from tests.support.small_runs import BARE, SAMPLED, liars_of
 
 FEW_LIARS = (
     *(SAMPLED, "peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1"),
@@ -193,7 +193,7 @@ class Martyr(Byzantine):
 
 @pytest.mark.slow
 def test_a_chain_only_audit_does_not_blame_voters_when_a_ban_cuts_a_dispute_short(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Voters approve a valid gradient, whose sender gets itself banned for another offence before the verdict.
 
@@ -201,5 +201,7 @@ def test_a_chain_only_audit_does_not_blame_voters_when_a_ban_cuts_a_dispute_shor
     """
     liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"
     job = ("beacon.group=ideal", "learning.model.name=logistic", "learning.privacy.data=private")
-    result = build(loads(BARE, "x", (*job, NO_ROLLBACKS, "protocol.steps=20", liar), seed=1).scenario).run()
+    world = build(loads(BARE, "x", (SAMPLED, *job, "protocol.steps=20", liar)).scenario)
+    always_check(monkeypatch, liars_of(world))
+    result = world.run()
     assert audit_with_head(tmp_path / "run", result, 0).verdict == "derived with lies"

@@ -179,7 +179,9 @@ def test_a_series_of_slow_blocks_during_dealing_cannot_abort_the_job(peers: int,
     """Attackers chain their proposals whenever dealing begins, to make every honest transcript late."""
     agree(is_on=False, first=1, moves=moves, lead_s=0.065)
     relay = seated_at(Relay, liars)
-    world = default_channel(f"peers.count={peers}", "protocol.steps=20", relay)
+    world = default_channel(
+        f"contracts.assumed_byzantine={len(liars)}", f"peers.count={peers}", "protocol.steps=20", relay
+    )
     assert world.job.terms.byzantine == len(liars)
     conspire(world, PLAN)
     assert world.run().completed
@@ -293,7 +295,6 @@ def run_tickers(n: int, liars: list[int], epoch: int, steps: int, seed: int = 1)
     agree(is_on=False, epoch=epoch)
     ticker = seated_at(Ticker, liars)
     world = default_channel(
-        f"contracts.assumed_byzantine={len(liars)}",
         f"peers.count={n}",
         f"protocol.steps={steps}",
         ticker,

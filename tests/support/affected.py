@@ -176,7 +176,7 @@ class Project:
 
     def _named_modules(self, text: str, user: PurePosixPath) -> Iterator[str]:
         """Yield the modules that a string names; a name that ends in a dot stands for all of its package."""
-        if user.parts[0] == "tests":
+        if str(user) not in self.sources:  # tests and the manual's scripts also name what is in a module
             names = [self.lazy.get(name, name) for name in DOTTED_NAME.findall(text)]
         else:  # the source also mentions modules in messages, and in the names of formats
             names = [name for name in TO_IMPORT.findall(text) if self._is_module(name)]

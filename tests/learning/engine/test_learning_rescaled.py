@@ -6,7 +6,9 @@ import pytest
 from simdfl.learning.engine.local_steps import begin_steps, make_local_steps, make_step
 from simdfl.learning.optimisation.local_optimisers import adamw, rescaled_adamw
 from simdfl.scenario.sections import LocalStepsConfig
-from tests.support.audited_run import audit_with_head, run_once
+from tests.support.audited_run import audit_with_head, build_run, run_once
+from tests.support.draws import always_check
+from tests.support.small_runs import liars_of
 
 ROUNDS = (
     "protocol.steps=4",
@@ -77,6 +79,8 @@ def test_honest_rounds_are_derived_by_an_audit(level, tmp_path):
     [(), ("protocol.arithmetic.name=tolerant", "learning.local_steps.stretches=2")],
     ids=["whole", "segments"],
 )
-def test_checkers_convict_who_makes_fewer_steps_and_nobody_else(more):
-    result = run_once(*ROUNDS, *more, LAZY, "protocol.steps=16")
+def test_checkers_convict_who_makes_fewer_steps_and_nobody_else(more, monkeypatch):
+    world = build_run(*ROUNDS, *more, LAZY, "protocol.steps=16")
+    always_check(monkeypatch, liars_of(world))  # tolerant arithmetic leaves only validators
+    result = world.run()
     assert [(row["kind"], row["byzantine"]) for row in result.removals] == [("banned", True)]

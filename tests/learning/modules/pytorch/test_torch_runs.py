@@ -76,7 +76,7 @@ def test_four_steps_of_sgd_give_torchs_own_weights():
 @pytest.fixture(scope="module")
 def attacked(tmp_path_factory):
     changes = {"protocol.steps": 12, "adversaries": [{"name": "sign_flip", "count": 1, "start_step": 9}]}
-    changes["protocol.verification"] = "sampled"
+    changes["protocol.rollback_steps"] = 0  # so that an audit has invalid gradients to find
     run = simulate(nets.Cnn, changes | {"learning.optimiser": {"name": "adam", "learning_rate": 0.02}}, twin=True)
     return run, run.save(tmp_path_factory.mktemp("torch") / "run")
 

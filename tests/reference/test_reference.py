@@ -112,7 +112,8 @@ def who_took_part(d, world, step, records):
     if d.protocol == "btard":
         record = records[step]
         asked = [peer for peer in record.owners if peer not in record.targets]
-        return record.randomness, asked, record.contributors, [part is not None for part in record.aggregates]
+        delivered = [part is not None for part in record.aggregates]
+        return record.batches.randomness, asked, record.contributors, delivered
     rng, away = Rng(d.seed), d.absent if d.is_offline or step >= CRASH_STEP else []
     asked = world.peers[0].job.contributors(step) if d.cohort < d.n else range(d.n)
     partitions = [True] * (d.n if d.protocol == "all_reduce" else 1)  # substitutes aggregate for the absent

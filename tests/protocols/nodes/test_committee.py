@@ -196,7 +196,7 @@ def test_it_is_written_on_public_names(kind):
     tree = ast.parse(inspect.getsource(inspect.getmodule(kind)))
     modules = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
     public = {f"contracts_model.{name}" for name in ("abi", "runtime", "storage", "committee")}
-    public |= {"simdfl.errors", "simdfl.protocols.node"}
+    public |= {"simdfl.errors", "simdfl.protocols.node", "simdfl.scenario"}
     assert {name for name in modules if name.startswith(("simdfl", "contracts_model"))} <= public
     used = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
     assert {name for name in used if name.startswith("_")} <= set(vars(kind))

@@ -127,14 +127,14 @@ def test_every_step_goes_through_the_protocol_s_phases(chronicle: Chronicle) -> 
 
 def test_validators_are_those_that_the_beacon_draws(validated: Chronicle, validated_world: World) -> None:
     """Drawn again here, from the output that ends a step and the peers that contributed to it."""
-    is_anybody_out = False
+    history, out = validated_world.chain.history, set()
     for before, step in pairwise(validated.steps[1:]):
         assert step.beginning == before.output
-        is_anybody_out |= bool(before.removals)
-        count = len(step.pairs) if is_anybody_out else 2  # fewer peers can spare fewer validators
-        at_work = validated_world.chain.history.at_work[step.number]  # also who is banned as the step opens
+        out |= {removal.peer for removal in before.removals}
+        count = len(history.draws[step.number]) if out else 2  # fewer peers can spare fewer validators
+        at_work = history.at_work[step.number]  # also who is banned as the step opens
         draws = draw_validators(bytes.fromhex(before.output), at_work, before.contributors, before.number, count)
-        assert step.pairs == [(draw.validator, draw.suspect) for draw in draws]
+        assert step.pairs == [(draw.validator, draw.suspect) for draw in draws if draw.validator not in out]
         validators = {validator for validator, _ in step.pairs}
         banned = {removal.peer for removal in before.removals + step.removals}
         assert validators - banned <= set(step.found) <= validators
@@ -431,7 +431,7 @@ def test_a_chain_that_nobody_wrote_is_refused(
         ([], "required: folder"),
         (["--steps", "7"], "is no range of steps"),
         (["--steps", "5:2"], "write for instance --steps 2:5"),
-        (["--steps", "50:"], "has steps 0 to 10"),
+        (["--steps", "50:"], "has steps 0 to {closing}"),
         (["--out", "chain.jsonl.gz"], "is no name of a page; let it end in .html"),
         (["--beside", "verified_honst"], "did you mean 'verified_honest'?"),
     ],
@@ -440,7 +440,7 @@ def test_wrong_arguments_are_one_sentence(
     folder: Path, capsys: pytest.CaptureFixture[str], arguments: list[str], sentence: str
 ) -> None:
     assert main(["replay", str(folder), *arguments] if arguments else ["replay"]) == 2
-    assert sentence in capsys.readouterr().err
+    assert sentence.format(closing=last_step() + 1) in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

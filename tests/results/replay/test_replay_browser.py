@@ -18,7 +18,7 @@ from simdfl.results.replay.source import Recorded
 from simdfl.results.replay.write import render
 from simdfl.scenario import loads
 from tests.results.browsing import LIVELY, browse, complaints, needs_chromium, visit
-from tests.results.recorded_run import small_run, small_tables, write_small
+from tests.results.recorded_run import last_step, small_run, small_tables, write_small
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -89,17 +89,17 @@ def test_keys_and_buttons_move_through_the_run(page: Path, tmp_path: Path) -> No
     assert said == [
         "Before the first step: Join",
         "Before the first step: Close secrets",
-        "Step 0 (0 to 9): Work",
-        "Step 0 (0 to 9): Promise",
-        "Step 0 (0 to 9): Work",
-        f"Step {banned_in} (0 to 9): Promise",
-        f"Step {banned_in} (0 to 9): Court",
+        f"Step 0 (0 to {last_step()}): Work",
+        f"Step 0 (0 to {last_step()}): Promise",
+        f"Step 0 (0 to {last_step()}): Work",
+        f"Step {banned_in} (0 to {last_step()}): Promise",
+        f"Step {banned_in} (0 to {last_step()}): Court",
         "After the last step: End",
         "After the last step: End",
         "Before the first step: Join",
-        "Step 0 (0 to 9): Work",
-        "Step 0 (0 to 9): Learn",
-        "Step 3 (0 to 9): Work",
+        f"Step 0 (0 to {last_step()}): Work",
+        f"Step 0 (0 to {last_step()}): Learn",
+        f"Step 3 (0 to {last_step()}): Work",
     ]
 
 
@@ -137,7 +137,7 @@ def test_the_address_names_a_moment_and_peers_tell_their_story(page: Path, tmp_p
         f"#step={step}&phase=court",
     )
     place, removed, all_liars, about_liar, about_reporter, call = said
-    assert place == f"Step {step} (0 to 9): Court"
+    assert place == f"Step {step} (0 to {last_step()}): Court"
     assert (removed, all_liars) == (sum(row["step"] == step for row in removals), 3)
     assert f"Peer {liar} lies (sign_flip)" in about_liar
     assert "Its deposit of 32 ETH is lost." in about_liar
@@ -164,7 +164,11 @@ def test_the_stage_is_one_stop_of_the_tab_key(page: Path, tmp_path: Path) -> Non
         """,
         "#step=0&phase=compute",
     )
-    places = ["Step 0 (0 to 9): Work", "Step 0 (0 to 9): Promise", "Step 0 (0 to 9): Exchange"]
+    places = [
+        f"Step 0 (0 to {last_step()}): Work",
+        f"Step 0 (0 to {last_step()}): Promise",
+        f"Step 0 (0 to {last_step()}): Exchange",
+    ]
     assert said == [1, "9", "1", places[0], "details", "Peer 1", "details", places[1], "1", "", places[2]]
 
 
@@ -250,8 +254,8 @@ def test_two_runs_move_together(tmp_path: Path) -> None:
     )
     *phases, news, end, still = said
     assert phases == [["Work", "Work"], ["Promise", "Work"], ["Exchange", "Exchange"]]
-    assert re.fullmatch(r"Step 0 \(0 to 9\)\. main: Now .* unverified_attacked: Everybody .*", news)
-    assert end == still == "Step 1 (0 to 9): Learn"
+    assert re.fullmatch(rf"Step 0 \(0 to {last_step()}\)\. main: Now .* unverified_attacked: Everybody .*", news)
+    assert end == still == f"Step 1 (0 to {last_step()}): Learn"
 
 
 def test_every_moment_can_be_drawn(page: Path, tmp_path: Path) -> None:

@@ -207,9 +207,11 @@ def test_figures_and_their_numbers_lie_beside(folder: Path) -> None:
     overhead = pd.read_csv(folder / "report" / "figures" / "overhead.csv").set_index("run")
     _, results = small_run()
     for name, result in results.items():
-        sent = sum(row["sent_control_bytes"] for row in result.peers)
-        steps, n = result.summary["steps"], len(result.peers)
-        assert overhead.loc[name, "control_bytes"] == pytest.approx(sent / steps / n)
+        honest = [row for row in result.peers if not row["byzantine"]]
+        for column in ("control_bytes", "beacon_bytes"):
+            sent = sum(row[f"sent_{column}"] for row in honest)
+            assert overhead.loc[name, column] == pytest.approx(sent / result.summary["steps"] / len(honest))
+    assert overhead.loc["main", "beacon_bytes"] > 0
 
 
 def test_equal_folders_give_equal_bytes(folder: Path) -> None:

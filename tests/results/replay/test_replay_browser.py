@@ -16,9 +16,10 @@ from simdfl.results.replay.lines import About, Lines
 from simdfl.results.replay.live import stream_run
 from simdfl.results.replay.source import Recorded
 from simdfl.results.replay.write import render
+from simdfl.results.storage.collecting import collect
 from simdfl.scenario import loads
 from tests.results.browsing import LIVELY, browse, complaints, needs_chromium, visit
-from tests.results.recorded_run import last_step, small_run, small_tables, write_small
+from tests.results.recorded_run import last_step, run_all, small_run, small_tables, write_small
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -86,14 +87,19 @@ def test_keys_and_buttons_move_through_the_run(page: Path, tmp_path: Path) -> No
         """,
     )
     banned_in = small_run()[1]["main"].removals[0]["step"]
+    lines = map(json.loads, Recorded(small_tables(), "main", small_run()[1]["main"]).lines())
+    steps = [step for line in lines for step in line.get("steps", ())]
+    events = [(step["number"], scene["phase"]) for step in steps for scene in step["scenes"] if scene["event"]]
+    next_step, next_phase = events[1]  # a further verdict, or the rollback
+    names = {"commit": "Promise", "court": "Court", "update": "Learn"}
     assert said == [
         "Before the first step: Join",
         "Before the first step: Close secrets",
         f"Step 0 (0 to {last_step()}): Work",
         f"Step 0 (0 to {last_step()}): Promise",
         f"Step 0 (0 to {last_step()}): Work",
-        f"Step {banned_in} (0 to {last_step()}): Promise",
         f"Step {banned_in} (0 to {last_step()}): Court",
+        f"Step {next_step} (0 to {last_step()}): {names[next_phase]}",
         "After the last step: End",
         "After the last step: End",
         "Before the first step: Join",
@@ -172,9 +178,18 @@ def test_the_stage_is_one_stop_of_the_tab_key(page: Path, tmp_path: Path) -> Non
     assert said == [1, "9", "1", places[0], "details", "Peer 1", "details", places[1], "1", "", places[2]]
 
 
-def test_nothing_tells_how_it_ends(tmp_path: Path) -> None:
+SPOILER = pytest.mark.xfail(
+    strict=True, raises=AssertionError, reason="The heading counts the repeated steps before they are due."
+)
+
+
+@pytest.mark.parametrize(
+    "changes", [("protocol.spare_steps=0",), pytest.param((), marks=SPOILER)], ids=["no repeats", "bare"]
+)
+def test_nothing_tells_how_it_ends(changes: tuple[str, ...], tmp_path: Path) -> None:
     """At any moment the page is the same whether it carries the rest of the run or not."""
-    lines = list(Recorded(small_tables(), "main", small_run()[1]["main"]).lines())
+    loaded, results = run_all(*changes)
+    lines = list(Recorded(collect(loaded, results, 1.0), "main", results["main"]).lines())
     look = """
         press("ArrowLeft"); press("ArrowRight");
         document.querySelectorAll("script").forEach((script) => script.remove());

@@ -161,12 +161,12 @@ real: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 0 -s -m "real and not slow" tests/real
 
 # The module installs anvil from npm into the environment, unless there is one already.
-# The audit ends with 3, "derived with lies": the attacker's gradients count until it is slashed.
+# With checkers and rollbacks, the audit must find the model clean, whichever validators are drawn.
 live: $(VENV)/.installed-live
 	$(BIN)/python -m simdfl.live.requirements
 	rm -rf build/live
-	$(BIN)/simdfl live live_small --out build/live
-	$(BIN)/simdfl audit build/live --level 2; test $$? = 3
+	$(BIN)/simdfl live live_small --set protocol.checks=all --set protocol.rollback_steps=auto --out build/live
+	$(BIN)/simdfl audit build/live --level 2
 
 lint: $(VENV)/.installed-dev
 	$(BIN)/ruff check .

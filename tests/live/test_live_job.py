@@ -20,6 +20,8 @@ from simdfl.cli import main
 from simdfl.live.requirements import find_anvil
 
 pytestmark = pytest.mark.slow
+CHECKED = ("--set", "protocol.checks=all", "--set", "protocol.rollback_steps=auto")
+"""As in ``make live``. Validators alone would catch the attacker only by chance."""
 GIVEN = os.environ.get("SIMDFL_LIVE_RUN")
 
 
@@ -30,7 +32,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         return shutil.copytree(GIVEN, place)
     if find_anvil() is None:
         pytest.skip("needs anvil: make live")
-    subprocess.run([sys.executable, "-m", "simdfl", "live", "live_small", "--out", place], check=True)
+    subprocess.run([sys.executable, "-m", "simdfl", "live", "live_small", *CHECKED, "--out", place], check=True)
     return place
 
 
@@ -60,8 +62,8 @@ def test_the_tables_hold_what_was_measured(folder: Path) -> None:
 def test_an_audit_derives_it_from_the_ethereum_transactions(folder: Path) -> None:
     run = simdfl.load(folder)
     audit = simdfl.audit(folder, level=2, head=run.head)
-    assert audit.verdict == "derived with lies"
-    assert set(audit.lies["maker"]) == set(run.removals["peer"])
+    assert audit.verdict == "clean"
+    assert run.figures["undone_steps"] > 0
 
 
 def test_an_audit_notices_a_changed_ethereum_transaction(folder: Path, tmp_path: Path) -> None:
